@@ -4,7 +4,7 @@
  *
  *   npm run trial -- NAME [--minutes n]   run a trial and print `kept` or `BROKEN` for each check;
  *                                         without a name, list the trials
- *   npm run months                        run the `soakTrial` soak test
+ *   npm run months                        run the `months` soak test
  *   npm run faults -- [FAULT ...]         run the given faults (default: all) and print a table
  *     --minutes n                         duration of each fault
  *     --list                              list the faults

@@ -1,4 +1,4 @@
-/** Lua's `bitLibrary` library. All arguments are converted to 32-bit integers. */
+/** Lua's `bit` library. All arguments are converted to 32-bit integers. */
 import { markSingleResult } from '../compiler/constants.ts';
 import type { LuaValue } from '../values/value.ts';
 import { numberArgument } from './arguments.ts';

@@ -1,4 +1,4 @@
-/** Lua's `mathLibrary` library. */
+/** Lua's `math` library. */
 import { markSingleResult } from '../compiler/constants.ts';
 import { failArgument, raiseLuaError } from '../values/errors.ts';
 import { machine } from '../values/machine.ts';

@@ -1,4 +1,4 @@
-/** Lua's `structLibrary` library, which packs and unpacks binary data using a format such as `>I2s`. */
+/** Lua's `struct` library, which packs and unpacks binary data using a format such as `>I2s`. */
 import { markSingleResult } from '../compiler/constants.ts';
 import { failArgument, failMemory, raiseLuaError } from '../values/errors.ts';
 import { bytesToLuaString, luaStringToBytes } from '../values/latin1.ts';
