@@ -288,6 +288,28 @@ export function transportContract(name: string, make: () => Promise<TransportHar
       expect(await harness.run(Promise.all(late))).to.deep.equal(['first', 'second']);
     });
 
+    it('delivers partial replies in order, and only until the call ends', async () => {
+      const [a, b] = await pair();
+      b.transport.handle(2, (request) => {
+        const reply = new Deferred<Buffer>();
+        request.sendPart(Buffer.from('first'));
+        b.transport.beforeFlush(() => {
+          request.sendPart(Buffer.from('second'));
+          b.transport.flush();
+          reply.resolve(Buffer.from('final'));
+          request.sendPart(Buffer.from('late'));
+        });
+        return reply;
+      });
+      const seen: string[] = [];
+      const record = (body: Buffer): void => void seen.push(`${body}`);
+      const call = a.transport.call(b.peerId, 2, emptyBytes, 5000, record);
+      call.listen(record, fail);
+      await harness.run(call);
+      await harness.run(a.request(b, 'after'));
+      expect(seen).to.deep.equal(['first', 'second', 'final']);
+    });
+
     it('preserves request order on a link for a burst of mixed sizes', async () => {
       const [a, b] = await pair();
       const seen: number[] = [];

@@ -58,7 +58,7 @@ export async function fuzzNode(seed: number): Promise<FuzzFailure | undefined> {
 }
 
 function errorOf(handler: PeerRequestHandler, body: Buffer): Promise<unknown> {
-  const request = { from: nodeIdOf('b'), fromHost: 'b', body, ageMs: 0 };
+  const request = { from: nodeIdOf('b'), fromHost: 'b', body, ageMs: 0, sendPart: () => {} };
   return new Promise((resolve) => {
     runWithCallbacks(
       () => handler(request),

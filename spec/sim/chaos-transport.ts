@@ -8,6 +8,7 @@ import { Deferred } from '../../lib/base/maybe-promise.ts';
 import type { Timers } from '../../lib/base/runtime/interfaces.ts';
 import { membershipKinds } from '../../lib/cluster/membership/peer-kinds.ts';
 import {
+  type PartListener,
   type PeerAddress,
   PeerError,
   type PeerId,
@@ -124,6 +125,10 @@ export class ChaosTransport implements Transport {
     return this.#inner.isConnected(peer);
   }
 
+  protocolOf(peer: PeerId): number | undefined {
+    return this.#inner.protocolOf(peer);
+  }
+
   redial(peer: PeerId): void {
     this.#inner.redial(peer);
   }
@@ -156,7 +161,13 @@ export class ChaosTransport implements Transport {
     this.#inner.onOwnAddress(listener);
   }
 
-  call(peer: PeerId, kind: number, body: Buffer, timeoutMs: number): Deferred<Buffer> {
+  call(
+    peer: PeerId,
+    kind: number,
+    body: Buffer,
+    timeoutMs: number,
+    onPart?: PartListener,
+  ): Deferred<Buffer> {
     this.#markCoverage(kind, body);
     if (this.#options.withheld.has(kind)) {
       const lost = new Deferred<Buffer>();
@@ -166,7 +177,7 @@ export class ChaosTransport implements Transport {
     const chaos = this.#options.chaos();
     const random = this.#random;
     if (chaos === noChaos || !this.#inner.isConnected(peer)) {
-      return this.#inner.call(peer, kind, body, timeoutMs);
+      return this.#inner.call(peer, kind, body, timeoutMs, onPart);
     }
     if (random.chance(chaos.repeat) && !atMostOnce.has(kind)) {
       this.#timers.after(random.unit() * chaos.delayMaxMs, () => {
@@ -174,9 +185,17 @@ export class ChaosTransport implements Transport {
       });
     }
     const reply = new Deferred<Buffer>();
+    const passPart = (part: Buffer): void => {
+      if (reply.pending) onPart?.(part);
+    };
     if (random.chance(chaos.lose)) this.#expire(reply, timeoutMs);
     else if (random.chance(chaos.loseAnswer)) {
-      const lost = this.#inner.call(peer, kind, body, timeoutMs);
+      // As on a broken connection, only a prefix of the partial replies arrives.
+      let isBroken = false;
+      const lost = this.#inner.call(peer, kind, body, timeoutMs, (part) => {
+        isBroken ||= random.chance(0.5);
+        if (!isBroken) passPart(part);
+      });
       const disconnect = (): void => reply.reject(new PeerError('lost'));
       // Fail early, like a broken connection, so that the sender has time to retry.
       if (forwards.has(kind) && random.chance(0.5)) lost.listen(disconnect, disconnect);
@@ -184,9 +203,10 @@ export class ChaosTransport implements Transport {
     } else if (random.chance(chaos.delay)) {
       this.#expire(reply, timeoutMs);
       this.#timers.after(random.unit() * chaos.delayMaxMs, () => {
-        if (reply.pending) pipeResult(this.#inner.call(peer, kind, body, timeoutMs), reply);
+        if (reply.pending)
+          pipeResult(this.#inner.call(peer, kind, body, timeoutMs, passPart), reply);
       });
-    } else return this.#inner.call(peer, kind, body, timeoutMs);
+    } else return this.#inner.call(peer, kind, body, timeoutMs, onPart);
     return reply;
   }
 

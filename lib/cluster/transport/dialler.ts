@@ -21,7 +21,13 @@ import { type Frame, frameHeaderBytes, pingKind, replyKinds } from './peer-frame
 import { type LinkContext, type LinkOwner, PeerLink } from './peer-link.ts';
 import { PendingCalls } from './pending-calls.ts';
 import type { Sockets } from './sockets.ts';
-import { type PeerAddress, PeerError, type PeerErrorCode, type PeerId } from './transport.ts';
+import {
+  type PartListener,
+  type PeerAddress,
+  PeerError,
+  type PeerErrorCode,
+  type PeerId,
+} from './transport.ts';
 import { UnsentCalls } from './unsent-calls.ts';
 
 export interface DiallerDeps {
@@ -99,10 +105,15 @@ export class Dialler implements LinkOwner {
     this.#closeLink('ended');
   }
 
-  call(kind: number, body: Buffer, deadlineAtMs: number): Deferred<Buffer> {
+  call(
+    kind: number,
+    body: Buffer,
+    deadlineAtMs: number,
+    onPart: PartListener | undefined,
+  ): Deferred<Buffer> {
     const link = this.#link;
     if (link === undefined || this.#state !== 'ready') {
-      return this.#unsent?.add(kind, body, deadlineAtMs) ?? failedPeerCall('unreachable');
+      return this.#unsent?.add(kind, body, deadlineAtMs, onPart) ?? failedPeerCall('unreachable');
     }
     if (this.#calls.count >= maxPendingCalls || link.unsentBytes >= maxUnsentBytes) {
       return failedPeerCall('overloaded');
@@ -110,7 +121,7 @@ export class Dialler implements LinkOwner {
     if (body.length + frameHeaderBytes > this.#deps.context.maxFrameBytes) {
       return failedPeerCall('overloaded', 'the request exceeds the maximum frame size');
     }
-    const reply = this.#calls.add(deadlineAtMs);
+    const reply = this.#calls.add(deadlineAtMs, onPart);
     link.send(kind, this.#calls.lastId, link.token, body);
     return reply;
   }
@@ -148,7 +159,7 @@ export class Dialler implements LinkOwner {
     this.#readyAtMs = this.#deps.context.system.clock.monotonicMs();
     this.#isPinged = false;
     this.#deps.onReady(this);
-    unsent?.send((kind, body, deadlineAtMs) => this.call(kind, body, deadlineAtMs));
+    unsent?.send((kind, body, deadlineAtMs, onPart) => this.call(kind, body, deadlineAtMs, onPart));
   }
 
   onReceived(): void {
@@ -160,6 +171,7 @@ export class Dialler implements LinkOwner {
     if (link === undefined) return;
     link.token = token;
     if (kind === replyKinds.ok) this.#calls.resolve(requestId, body);
+    else if (kind === replyKinds.part) this.#calls.deliverPart(requestId, body);
     else if (kind === replyKinds.refused) this.#calls.reject(requestId, body.toString());
     else link.abort(`frame type ${kind} is not a reply`);
   }

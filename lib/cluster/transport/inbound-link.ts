@@ -121,9 +121,10 @@ export class InboundLink implements LinkOwner {
     const fromHost = this.#link?.remoteHost ?? '';
     const { ms, endedAtMs } = this.#lastGap;
     const delayedMs = token < endedAtMs ? ms : undefined;
+    const sendPart = (part: Buffer): void => this.#ok(requestId, part, replyKinds.part);
     this.#inFlightCount += 1;
     runWithCallbacks(
-      () => handler({ from, fromHost, body, ageMs, delayedMs }),
+      () => handler({ from, fromHost, body, ageMs, delayedMs, sendPart }),
       (reply) => {
         this.#inFlightCount -= 1;
         this.#ok(requestId, reply);
@@ -140,9 +141,9 @@ export class InboundLink implements LinkOwner {
     return this.#inFlightCount >= maxConcurrentRequests || unsentBytes >= maxUnsentBytes;
   }
 
-  #ok(requestId: number, body: Buffer): void {
+  #ok(requestId: number, body: Buffer, kind: number = replyKinds.ok): void {
     if (body.length + frameHeaderBytes <= this.#deps.context.maxFrameBytes) {
-      this.#sendReply(replyKinds.ok, requestId, body);
+      this.#sendReply(kind, requestId, body);
     } else this.#refuse(requestId, 'ERR the reply exceeds the maximum frame size');
   }
 

@@ -29,6 +29,8 @@ export const replyKinds = {
   ok: 201,
   /** An error reply. The body is the error message. */
   refused: 202,
+  /** A partial reply, which leaves the call pending. */
+  part: 204,
 } as const;
 
 /** A transport-level keepalive request. */

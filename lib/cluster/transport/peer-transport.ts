@@ -29,7 +29,13 @@ import { maxRequestKind } from './peer-frames.ts';
 import { type LinkContext, PeerLink } from './peer-link.ts';
 import { PeerLogLimiter } from './peer-log-limiter.ts';
 import type { Listener, Socket, SocketEvents, Sockets } from './sockets.ts';
-import type { PeerAddress, PeerId, PeerRequestHandler, Transport } from './transport.ts';
+import type {
+  PartListener,
+  PeerAddress,
+  PeerId,
+  PeerRequestHandler,
+  Transport,
+} from './transport.ts';
 
 export interface PeerTransportOptions {
   /** At most 255 bytes. */
@@ -183,13 +189,19 @@ export class PeerTransport implements Transport {
     dialler?.end();
   }
 
-  call(peer: PeerId, kind: number, body: Buffer, timeoutMs: number): Deferred<Buffer> {
+  call(
+    peer: PeerId,
+    kind: number,
+    body: Buffer,
+    timeoutMs: number,
+    onPart?: PartListener,
+  ): Deferred<Buffer> {
     assert(kind >= 1 && kind <= maxRequestKind, 'a request kind must be in 1..200');
     const dialler = this.#diallerOf(peer);
     if (dialler === undefined) return failedPeerCall('unreachable');
     const nowMs = this.#system.clock.monotonicMs();
     this.#deadlines.add(nowMs + timeoutMs, nowMs);
-    return dialler.call(kind, body, nowMs + timeoutMs);
+    return dialler.call(kind, body, nowMs + timeoutMs, onPart);
   }
 
   failPendingCalls(peer: PeerId): void {
@@ -203,6 +215,10 @@ export class PeerTransport implements Transport {
 
   isConnected(peer: PeerId): boolean {
     return this.#peers.get(peer)?.dialler !== undefined;
+  }
+
+  protocolOf(_peer: PeerId): number | undefined {
+    return 2;
   }
 
   redial(peer: PeerId): void {
@@ -359,9 +375,8 @@ export class PeerTransport implements Transport {
   }
 
   readonly #flush = (): void => {
-    // The loop also runs callbacks that are added during it.
-    for (const run of this.#beforeFlush) run();
-    this.#beforeFlush = [];
+    // A callback may add further callbacks, or call `flush` itself.
+    while (this.#beforeFlush.length > 0) this.#beforeFlush.shift()?.();
     const dirtyLinks = this.#dirtyLinks;
     this.#dirtyLinks = [];
     this.#isFlushDue = false;

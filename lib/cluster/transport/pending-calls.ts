@@ -4,18 +4,20 @@
  */
 import { ChainedHashTable, type HashTableItem } from '../../base/chained-hash-table.ts';
 import { Deferred } from '../../base/maybe-promise.ts';
-import { PeerError } from './transport.ts';
+import { type PartListener, PeerError } from './transport.ts';
 
 class PendingCall implements HashTableItem<PendingCall> {
   /** The request ID, which also serves as the hash table key. */
   readonly hash32: number;
   readonly deadlineAtMs: number;
+  readonly onPart: PartListener | undefined;
   readonly reply = new Deferred<Buffer>();
   next: PendingCall | undefined;
 
-  constructor(id: number, deadlineAtMs: number) {
+  constructor(id: number, deadlineAtMs: number, onPart: PartListener | undefined) {
     this.hash32 = id;
     this.deadlineAtMs = deadlineAtMs;
+    this.onPart = onPart;
   }
 }
 
@@ -35,11 +37,15 @@ export class PendingCalls {
     return this.#lastId;
   }
 
-  add(deadlineAtMs: number): Deferred<Buffer> {
+  add(deadlineAtMs: number, onPart: PartListener | undefined): Deferred<Buffer> {
     this.#lastId = this.#lastId === maxId ? 1 : this.#lastId + 1;
-    const call = new PendingCall(this.#lastId, deadlineAtMs);
+    const call = new PendingCall(this.#lastId, deadlineAtMs, onPart);
     this.#pending.add(call);
     return call.reply;
+  }
+
+  deliverPart(id: number, body: Buffer): void {
+    this.#pending.find(id, isAny, undefined)?.onPart?.(body);
   }
 
   resolve(id: number, body: Buffer): void {

@@ -111,7 +111,15 @@ export interface PeerRequest {
    * gap the peer may have marked this node down and retried elsewhere.
    */
   readonly delayedMs?: number | undefined;
+  /**
+   * Sends a partial reply ahead of the final one. The peer must use protocol 2. A part that exceeds
+   * the maximum frame size fails the call.
+   */
+  sendPart(body: Buffer): void;
 }
+
+/** Receives a partial reply. The body is valid only during the current tick. */
+export type PartListener = (body: Buffer) => void;
 
 /**
  * Handles a peer request and returns the reply body. A thrown `RedisError` reaches the caller as a
@@ -142,11 +150,20 @@ export interface Transport {
   /** All IP addresses of a host. An IP address resolves to itself, synchronously. */
   resolve(host: string): MaybePromise<readonly string[]>;
 
-  /** Sends a request and resolves with the reply body. Rejects with a `PeerError`. */
-  call(peer: PeerId, kind: number, body: Buffer, timeoutMs: number): Deferred<Buffer>;
   /**
-   * Runs the callback once at the end of this tick, before buffered requests are sent. It may make
-   * further calls.
+   * Sends a request and resolves with the reply body. Rejects with a `PeerError`. `onPart` receives
+   * the handler's partial replies in order, until the call ends.
+   */
+  call(
+    peer: PeerId,
+    kind: number,
+    body: Buffer,
+    timeoutMs: number,
+    onPart?: PartListener,
+  ): Deferred<Buffer>;
+  /**
+   * Runs the callback once at the end of this tick, before buffered messages are sent. Its calls and
+   * replies go out in the same flush.
    */
   beforeFlush(run: () => void): void;
   /** Sends buffered frames now instead of at the end of the tick. */
@@ -154,6 +171,8 @@ export interface Transport {
   /** Fails all pending calls to the peer with `timeout`. Call it when the peer is marked down. */
   failPendingCalls(peer: PeerId): void;
   isConnected(peer: PeerId): boolean;
+  /** The peer protocol agreed in the latest handshake with the peer, in either direction. */
+  protocolOf(peer: PeerId): number | undefined;
   /** Reconnects immediately, skipping any backoff, because the peer is known to be up. */
   redial(peer: PeerId): void;
   /**

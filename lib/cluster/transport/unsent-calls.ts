@@ -4,22 +4,28 @@
  */
 import { Deferred } from '../../base/maybe-promise.ts';
 import { maxPendingCalls } from './limits.ts';
-import { PeerError, type PeerErrorCode } from './transport.ts';
+import { type PartListener, PeerError, type PeerErrorCode } from './transport.ts';
 
 interface UnsentCall {
   readonly kind: number;
   readonly body: Buffer;
   readonly deadlineAtMs: number;
+  readonly onPart: PartListener | undefined;
   readonly reply: Deferred<Buffer>;
 }
 
 export class UnsentCalls {
   #calls: UnsentCall[] = [];
 
-  add(kind: number, body: Buffer, deadlineAtMs: number): Deferred<Buffer> {
+  add(
+    kind: number,
+    body: Buffer,
+    deadlineAtMs: number,
+    onPart: PartListener | undefined,
+  ): Deferred<Buffer> {
     const reply = new Deferred<Buffer>();
     if (this.#calls.length < maxPendingCalls) {
-      this.#calls.push({ kind, body, deadlineAtMs, reply });
+      this.#calls.push({ kind, body, deadlineAtMs, onPart, reply });
     } else reply.reject(new PeerError('overloaded'));
     return reply;
   }
@@ -36,9 +42,16 @@ export class UnsentCalls {
   }
 
   /** Sends all queued calls through `call`, which behaves like `Dialler.call`. */
-  send(call: (kind: number, body: Buffer, deadlineAtMs: number) => Deferred<Buffer>): void {
-    for (const { kind, body, deadlineAtMs, reply } of this.#take()) {
-      reply.resolveWith(() => call(kind, body, deadlineAtMs));
+  send(
+    call: (
+      kind: number,
+      body: Buffer,
+      deadlineAtMs: number,
+      onPart: PartListener | undefined,
+    ) => Deferred<Buffer>,
+  ): void {
+    for (const { kind, body, deadlineAtMs, onPart, reply } of this.#take()) {
+      reply.resolveWith(() => call(kind, body, deadlineAtMs, onPart));
     }
   }
 

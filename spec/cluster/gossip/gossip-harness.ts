@@ -371,6 +371,10 @@ export class GossipNode implements Transport {
   sendHeartbeat(): void {}
   redial(): void {}
 
+  protocolOf(): number {
+    return 2;
+  }
+
   receiveCount(): number {
     return 0;
   }
@@ -401,7 +405,7 @@ export class GossipNode implements Transport {
     const handler = this.#handlers.get(kind);
     if (handler === undefined) return;
     try {
-      const response = handler({ from, fromHost: '', body, ageMs: 0 });
+      const response = handler({ from, fromHost: '', body, ageMs: 0, sendPart: () => {} });
       if (!isPromise(response)) reply(response, false);
       else response.then((bytes) => reply(bytes, false));
     } catch (error) {

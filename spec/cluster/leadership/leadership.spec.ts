@@ -55,7 +55,14 @@ async function startMembers(
       time.timers().after(timeoutMs, () => reply.reject(new PeerError('timeout')));
       time.timers().after(latencyMs, () =>
         runWithCallbacks(
-          () => handlers.get(to)?.get(kind)?.({ from, fromHost: from, ageMs: 0, body }),
+          () =>
+            handlers.get(to)?.get(kind)?.({
+              from,
+              fromHost: from,
+              ageMs: 0,
+              sendPart: () => {},
+              body,
+            }),
           (bytes) => reply.resolve(bytes ?? emptyBytes),
           (error) => reply.reject(error),
         ),

@@ -30,7 +30,7 @@ class Pair {
         const handler = this.handlers.get(peer)?.get(kind);
         if (!this.joined || handler === undefined) reply.reject(new Error('unreachable'));
         else {
-          const result = handler({ from: self, fromHost: '', body, ageMs: 0 });
+          const result = handler({ from: self, fromHost: '', body, ageMs: 0, sendPart: () => {} });
           if (Buffer.isBuffer(result)) reply.resolve(result);
         }
         return reply;
@@ -41,6 +41,7 @@ class Pair {
       isConnected: (peer) => this.joined && peer === other,
       sendHeartbeat: () => undefined,
       redial: () => undefined,
+      protocolOf: () => 2,
       receiveCount: () => 0,
       inboundClosed: () => new Deferred(),
       onConnected: (listener) => this.#listeners.push([self, (peer) => listener(peer, nowhere)]),
@@ -113,7 +114,7 @@ describe('boot nonces', () => {
     peer.record('x', 1);
     const recall = pair.handlers.get('b')?.get(4);
     const ask = (from: PeerId, body: Buffer) => () =>
-      recall?.({ from, fromHost: '', body, ageMs: 0 });
+      recall?.({ from, fromHost: '', body, ageMs: 0, sendPart: () => {} });
     expect(ask('x', Buffer.alloc(6))).to.throw('no member');
     expect(ask('a', Buffer.alloc(5))).to.throw('no member');
   });

@@ -169,7 +169,7 @@ describe('a forwarded write', () => {
       const header = { recordKey, layout: deps.ring.oldest, flushTimestamp: 0 };
       const options = { timeoutMs: 400, w: 2, r: 2 };
       const body = encodeForward(header, options, { op: 'update', update, context: undefined });
-      const request = { from: nodeIdOf('b'), fromHost: 'b', ageMs: 0, body };
+      const request = { from: nodeIdOf('b'), fromHost: 'b', ageMs: 0, sendPart: () => {}, body };
       const response = Promise.resolve(service.execute(request));
       isAfterEvent = true;
       transaction.resolve();

@@ -16,7 +16,13 @@ import { nodeIdOf, ReplicationHarness } from './replication-harness.ts';
 describe('PeerService', () => {
   it('rejects a count or random-key request without a database number', async () => {
     const harness = await ReplicationHarness.of(1, 'abc');
-    const request = { from: nodeIdOf('b'), fromHost: 'b', body: Buffer.alloc(0), ageMs: 0 };
+    const request = {
+      from: nodeIdOf('b'),
+      fromHost: 'b',
+      body: Buffer.alloc(0),
+      ageMs: 0,
+      sendPart: () => {},
+    };
     for (const kind of [coordinatorKinds.count, coordinatorKinds.randomKey]) {
       const handler = harness.node('a').handlers.get(kind);
       expect(() => handler?.(request)).to.throw(CodecError, 'truncated');
@@ -40,7 +46,7 @@ describe('PeerService', () => {
       returnMerged,
       concurrentRecord(2),
     );
-    const request = { from: nodeIdOf('b'), fromHost: 'b', body, ageMs: 0 };
+    const request = { from: nodeIdOf('b'), fromHost: 'b', body, ageMs: 0, sendPart: () => {} };
     const response = handlers.get(coordinatorKinds.replicate)?.(request);
     // The transport reuses the frame's buffer after the tick.
     body.fill(0xdd);

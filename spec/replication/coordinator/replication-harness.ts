@@ -356,7 +356,7 @@ function createTransport(harness: ReplicationHarness, node: ReplicationTestNode)
   const timers = harness.time.timers();
   const isUnreachable = (peer: PeerId): boolean =>
     harness.down.has(node.id) || harness.down.has(peer);
-  const call = (peer: PeerId, kind: number, body: Buffer): Deferred<Buffer> => {
+  const call: Transport['call'] = (peer, kind, body, _timeoutMs, onPart) => {
     const response = new Deferred<Buffer>();
     const handler = harness.nodes.get(peer)?.handlers.get(kind);
     if (handler === undefined || isUnreachable(peer)) {
@@ -368,7 +368,11 @@ function createTransport(harness: ReplicationHarness, node: ReplicationTestNode)
         isUnreachable(peer) ? response.reject(new PeerError('lost')) : deliver(),
       );
     };
-    const request = { from: node.id, fromHost: node.name, ageMs: 0 };
+    const sendPart = (part: Buffer): void =>
+      respond(() => {
+        if (response.pending) onPart?.(part);
+      });
+    const request = { from: node.id, fromHost: node.name, ageMs: 0, sendPart };
     timers.after(oneWayMs, () => {
       if (isUnreachable(peer)) {
         response.reject(new PeerError('lost'));
@@ -397,6 +401,7 @@ function createTransport(harness: ReplicationHarness, node: ReplicationTestNode)
     isConnected: (peer) => !isUnreachable(peer),
     sendHeartbeat: () => undefined,
     redial: () => undefined,
+    protocolOf: () => 2,
     receiveCount: () => 0,
     inboundClosed: () => new Deferred(),
     onConnected: () => undefined,

@@ -144,7 +144,7 @@ describe('a granted lease', () => {
     };
     new TransactionService(deps, locks as unknown as SharedTransactionState).start();
     const request = (kind: number, body: Buffer) =>
-      handlers.get(kind)?.({ from: 'n2', fromHost: 'n2', ageMs: 0, body });
+      handlers.get(kind)?.({ from: 'n2', fromHost: 'n2', ageMs: 0, sendPart: () => {}, body });
     return { request, txnLocks };
   };
 

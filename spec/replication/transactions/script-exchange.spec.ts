@@ -20,7 +20,13 @@ class Members {
         handle: (kind, handler) => handlers.set(kind, handler),
         isConnected: () => true,
         call: (peer, kind, body) => {
-          this.#handlers.get(peer)?.get(kind)?.({ from: name, fromHost: '', ageMs: 0, body });
+          this.#handlers.get(peer)?.get(kind)?.({
+            from: name,
+            fromHost: '',
+            ageMs: 0,
+            sendPart: () => {},
+            body,
+          });
           const response = new Deferred<Buffer>();
           response.resolve(emptyBytes);
           return response;
