@@ -24,6 +24,8 @@ export class ScriptCache implements ScriptSources {
   readonly #evaluated = new Map<string, CachedScript>();
   /** Uncompiled sources of scripts forwarded to other nodes, least recently sent first. */
   readonly #forwarded = new Map<string, Buffer>();
+  /** The last match of `peekBySource`. Comparing a source is much cheaper than hashing it. */
+  #recent: { readonly sha1: string; readonly source: Buffer } | undefined;
 
   get count(): number {
     return this.#loaded.size + this.#evaluated.size;
@@ -50,9 +52,29 @@ export class ScriptCache implements ScriptSources {
     return this.#forwarded.get(sha1) ?? this.find(sha1)?.source;
   }
 
+  /** Returns the cached source without compiling it or changing the LRU order. */
+  peek(sha1: string): Buffer | undefined {
+    return (
+      (this.#loaded.get(sha1) ?? this.#evaluated.get(sha1))?.source ?? this.#forwarded.get(sha1)
+    );
+  }
+
+  /** Like `peek`, but finds the cache's own copy of the given source. */
+  peekBySource(source: Buffer): Buffer | undefined {
+    const name = this.#sha1Of(source);
+    const cached = this.peek(name);
+    if (cached !== undefined && cached !== this.#recent?.source)
+      this.#recent = { sha1: name, source: cached };
+    return cached;
+  }
+
+  #sha1Of(source: Buffer): string {
+    return this.#recent?.source.equals(source) ? this.#recent.sha1 : sha1(source);
+  }
+
   /** Caches the source of a script that is being forwarded to another member. */
   addForwarded(source: Buffer): void {
-    const name = sha1(source);
+    const name = this.#sha1Of(source);
     if (this.#loaded.has(name) || this.#evaluated.has(name)) return;
     putLru(this.#forwarded, name, this.#forwarded.get(name) ?? ownedCopy(source));
   }
@@ -74,7 +96,7 @@ export class ScriptCache implements ScriptSources {
    * Caches a script, compiling it only if it is new. Throws a `RedisError` if compilation fails.
    */
   add(source: Buffer, origin: 'loaded' | 'evaluated'): Script {
-    const name = sha1(source);
+    const name = this.#sha1Of(source);
     const cached = this.find(name) ?? { script: compileScript(source), source: ownedCopy(source) };
     if (origin === 'loaded') {
       this.#evaluated.delete(name);
@@ -87,6 +109,7 @@ export class ScriptCache implements ScriptSources {
     this.#loaded.clear();
     this.#evaluated.clear();
     this.#forwarded.clear();
+    this.#recent = undefined;
   }
 
   #compileForwarded(sha1: string): CachedScript | undefined {

@@ -10,6 +10,7 @@ import { Redis } from 'ioredis';
 import { RedisStore } from 'rate-limit-redis';
 import { RateLimiterRedis } from 'rate-limiter-flexible';
 import { compileScript } from '../../../lib/redis/lua/script.ts';
+import { ScriptAnalyzer } from '../../commands/scripting/script-analyzer.ts';
 import { describeIfInstalled, useRedis } from '../../support/server-process.ts';
 import { cpuLimitCheckpoint, encodeResp } from './engines.ts';
 import { ScriptRecorder, type ScriptRecording } from './recorder.ts';
@@ -32,6 +33,16 @@ function replay({ source, keys, argv, calls, protocol }: ScriptRecording): strin
   });
   expect(count, 'commands called').to.equal(calls.length);
   return encodeResp(reply, protocol);
+}
+
+const analyzer = new ScriptAnalyzer();
+
+function expectOnlyDeclaredKeys({ source, keys, calls }: ScriptRecording): void {
+  for (const call of calls) {
+    const args = call.args.map((word) => Buffer.from(word));
+    for (const key of analyzer.commands.find(args)?.keysOf(args) ?? [])
+      expect(String(key), source.toString()).to.be.oneOf(keys.map(String));
+  }
 }
 
 /** Minimal type declarations for packages that ship none. */
@@ -173,7 +184,7 @@ describeIfInstalled('redis-server', 'Lua scripts from npm packages', () => {
   const redis = useRedis();
 
   for (const [name, run] of Object.entries(applications)) {
-    it(`runs the scripts of ${name} exactly as redis-server does`, async () => {
+    it(`runs the scripts of ${name} exactly as redis-server does, and classifies their key use`, async () => {
       const recorder = await ScriptRecorder.start(redis().port);
       const client = new Redis(recorder.port, '127.0.0.1');
       try {
@@ -185,6 +196,8 @@ describeIfInstalled('redis-server', 'Lua scripts from npm packages', () => {
       expect(recorder.recordings.length, 'scripts that ran').to.be.greaterThan(1);
       for (const recording of recorder.recordings) {
         expect(replay(recording), recording.source.toString()).to.equal(recording.result);
+        if (analyzer.accepts(recording.source)) expectOnlyDeclaredKeys(recording);
+        else expect(name, recording.source.toString()).to.be.oneOf(['bull', 'bullmq']);
       }
     });
   }
