@@ -14,6 +14,7 @@ import { sliceWithHeartbeats } from '../collections/heartbeat-loops.ts';
 import { type CommandContext, wallMsOf } from '../core/command.ts';
 import { listEvent } from '../notifications/notifier.ts';
 import { argument, isKeyword, parseClampedInteger } from '../protocol/arguments.ts';
+import { mayBeWatched } from '../transactions/content-stamps.ts';
 import { removeItems } from './list-operations.ts';
 import { listItemAt, parseListRange } from './list-reads.ts';
 
@@ -68,6 +69,16 @@ export const lrem: ElementsHandler = (items, call, args) => {
   return removed.length;
 };
 
+/**
+ * Makes WATCH see a modification, as Redis does for an LTRIM that removes nothing. Rewriting an
+ * existing item instead would undo a concurrent pop on the other side of a network partition.
+ */
+function advanceVersion(items: KeyElements, call: CommandContext): void {
+  const position = positionAt(items, items.size, call);
+  items.add(position, '');
+  items.delete(position);
+}
+
 export const ltrim: ElementsHandler = (items, call, args) => {
   const { size } = items;
   if (size === 0) return ok;
@@ -77,6 +88,7 @@ export const ltrim: ElementsHandler = (items, call, args) => {
     ...sliceWithHeartbeats(call, ranked, [0, from]),
     ...sliceWithHeartbeats(call, ranked, [to, size]),
   ]);
+  if (items.size === size && mayBeWatched(items)) advanceVersion(items, call);
   notifyCollectionChanged(call, argument(args, 1), listEvent('ltrim'), items);
   return ok;
 };

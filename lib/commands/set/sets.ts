@@ -33,6 +33,7 @@ import {
   parseClampedInteger,
   parseInt64Argument,
 } from '../protocol/arguments.ts';
+import { writeSilently } from '../transactions/content-stamps.ts';
 import { isIntset, orderedSetMembers } from './member-order.ts';
 import { setOperationCommands } from './set-operations.ts';
 
@@ -44,7 +45,8 @@ const notPositive = 'ERR value is out of range, must be positive';
  */
 function add(set: KeyElements, member: string, { deps }: CommandContext): boolean {
   const isNew = !set.has(member);
-  if (isNew || deps.cluster.isMultiNode) set.set(member, '');
+  if (isNew) set.set(member, '');
+  else if (deps.cluster.isMultiNode) writeSilently(set, member, '');
   return isNew;
 }
 

@@ -8,6 +8,7 @@ import { elementsToChange, notifyCollectionChanged } from '../collections/elemen
 import type { CommandContext, Handler } from '../core/command.ts';
 import { sortedSetEvent } from '../notifications/notifier.ts';
 import { argument, parseDoubleArgument, parseLeadingFlags } from '../protocol/arguments.ts';
+import { writeSilently } from '../transactions/content-stamps.ts';
 
 const flagNames = ['nx', 'xx', 'gt', 'lt', 'ch', 'incr'] as const;
 type Flags = ReadonlySet<(typeof flagNames)[number]>;
@@ -73,8 +74,9 @@ function add(members: KeyElements, call: CommandContext, key: Buffer, request: Z
     const before = value === undefined ? undefined : decodeScore(value);
     latest = newScore(before, operand, flags);
     if (latest === undefined) continue;
+    if (latest !== before) members.set(name, encodeScore(latest));
     // In a ring, write even an unchanged score, so that this ZADD wins over a concurrent removal.
-    if (latest !== before || call.deps.cluster.isMultiNode) members.set(name, encodeScore(latest));
+    else if (call.deps.cluster.isMultiNode) writeSilently(members, name, encodeScore(latest));
     if (before === undefined) added += 1;
     else if (latest !== before) updated += 1;
   }

@@ -4,6 +4,7 @@
  */
 import { fromMapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
+import { writeSilently } from '../transactions/content-stamps.ts';
 import type { Stream } from './stream.ts';
 import {
   consumerPendingPrefix,
@@ -83,7 +84,7 @@ export class ConsumerGroup {
 
   /** Setting the state for the first time creates the group. */
   set state(state: GroupState) {
-    this.#stream.elements.set(groupElementName(this.name), encodeGroupState(state));
+    writeSilently(this.#stream.elements, groupElementName(this.name), encodeGroupState(state));
   }
 
   get consumerCount(): number {
@@ -112,7 +113,7 @@ export class ConsumerGroup {
     const before = this.#stream.elements.get(element);
     const isRecent =
       before !== undefined && Math.abs(nowMs - decodeConsumer(before)) < seenTimeResolutionMs;
-    if (!isRecent) this.#stream.elements.set(element, encodeConsumer(nowMs));
+    if (!isRecent) writeSilently(this.#stream.elements, element, encodeConsumer(nowMs));
     return before === undefined;
   }
 
@@ -120,7 +121,7 @@ export class ConsumerGroup {
   removeConsumer(name: string): number {
     const ids = [...this.pendingFor(name)].map(({ id }) => id);
     for (const id of ids) this.acknowledge(id);
-    this.#stream.elements.delete(consumerPrefix(this.name) + name);
+    this.#delete(consumerPrefix(this.name) + name);
     return ids.length;
   }
 
@@ -156,28 +157,33 @@ export class ConsumerGroup {
   /** Makes the entry pending for the given consumer, replacing any previous owner. */
   deliver(pending: PendingEntry): void {
     const element = groupPendingPrefix(this.name) + pending.id;
-    this.#stream.elements.set(element, encodePendingEntry(this.name, pending));
+    writeSilently(this.#stream.elements, element, encodePendingEntry(this.name, pending));
   }
 
   /** Returns whether the entry was pending. */
   acknowledge(id: StreamId): boolean {
-    return this.#stream.elements.delete(groupPendingPrefix(this.name) + id) !== undefined;
+    return this.#delete(groupPendingPrefix(this.name) + id);
   }
 
   /**
    * Deletes the group with its consumers and pending entries. The stream key continues to exist.
    */
   destroy(): void {
-    const { elements, metadata } = this.#stream;
+    const { metadata } = this.#stream;
     this.#stream.metadata = metadata;
     this.clear();
-    elements.delete(groupElementName(this.name));
+    this.#delete(groupElementName(this.name));
   }
 
   /** Deletes the group's consumers and pending entries. */
   clear(): void {
     const parts = [groupPendingPrefix(this.name), consumerPrefix(this.name)];
     const found = parts.flatMap((part) => [...this.#stream.withPrefix('name', part)]);
-    for (const { name } of found) this.#stream.elements.delete(name);
+    for (const { name } of found) this.#delete(name);
+  }
+
+  /** Returns whether the element existed. */
+  #delete(element: string): boolean {
+    return writeSilently(this.#stream.elements, element, undefined) !== undefined;
   }
 }

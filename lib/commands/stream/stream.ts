@@ -1,6 +1,7 @@
 /** Stream operations, implemented on top of the key's collection elements. */
 import type { Element } from '../../model/collections/ordering.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
+import { writeSilently } from '../transactions/content-stamps.ts';
 import type { StreamStats } from './group-lag.ts';
 import {
   decodeStreamEntry,
@@ -92,8 +93,9 @@ export class Stream {
     return value === undefined ? emptyStreamMetadata : decodeStreamMetadata(value);
   }
 
+  /** WATCH ignores changes to the metadata and to consumer groups, as in Redis. */
   set metadata(metadata: StreamMetadata) {
-    this.elements.set(streamMetadataName, encodeStreamMetadata(metadata));
+    writeSilently(this.elements, streamMetadataName, encodeStreamMetadata(metadata));
   }
 
   has(id: StreamId): boolean {

@@ -1,6 +1,8 @@
 /**
  * Key versions for WATCH and for caching clients. A version is a string token that changes whenever
- * the key or one of its elements is written or expires.
+ * the key or one of its elements is written or expires. The version of a collection is
+ * `vector siblings visible size|element dots|content stamp`. Release 52c81810 omits and ignores the
+ * stamp.
  */
 import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -15,6 +17,7 @@ import { readEach } from '../keyspace/fan-out.ts';
 import { argument, firstKey } from '../protocol/arguments.ts';
 import { Session, type WatchedKey } from '../session/session.ts';
 import { atomicHandler } from './atomic-handler.ts';
+import { issueContentStamp } from './content-stamps.ts';
 
 const missingPrefix = 'nothing ';
 const purgedPrefix = `${missingPrefix}:`;
@@ -41,7 +44,8 @@ export function currentKeyVersion(
     const elements = txn.anyElements(db, owned);
     // Ignore writes to earlier generations of the key, which only some owners may still remember.
     const writes = elements?.seen.filter((dot) => !coversDot(record.vv, dot)) ?? [];
-    return `${encodeVersion(record, nowMs)} ${elements?.size ?? 0}|${formatDots(writes)}`;
+    const stamp = elements === undefined ? '' : issueContentStamp(elements);
+    return `${encodeVersion(record, nowMs)} ${elements?.size ?? 0}|${formatDots(writes)}|${stamp}`;
   });
 }
 
@@ -55,20 +59,28 @@ function versionsDiffer(before: string, now = ''): boolean {
   const isMissing = before.startsWith(missingPrefix) && now.startsWith(missingPrefix);
   if (isMissing) return newestTimestamp(now) > newestTimestamp(before);
   const [was, is] = [parseVersion(before), parseVersion(now)];
-  return was.state !== is.state || !is.writes.every((dot) => coversDot(was.writes, dot));
+  if (was.state !== is.state) return true;
+  if (was.stamp !== '' && was.stamp === is.stamp) return false;
+  return was.size !== is.size || !is.writes.every((dot) => coversDot(was.writes, dot));
 }
 
-/**
- * Splits a version into the key's state and the dots of its element writes, dropping the leading
- * version vector.
- */
-function parseVersion(version: string): { readonly state: string; readonly writes: VersionVector } {
-  const [state = '', dots = ''] = version.slice(version.indexOf(' ') + 1).split('|');
+interface ParsedVersion {
+  /** The key's siblings and visibility. */
+  readonly state: string;
+  readonly size: string | undefined;
+  readonly writes: VersionVector;
+  readonly stamp: string;
+}
+
+/** Splits a version into its parts, dropping the leading version vector. */
+function parseVersion(version: string): ParsedVersion {
+  const [head = '', dots = '', stamp = ''] = version.split('|');
+  const [, siblings, isVisible, size] = head.split(' ');
   const writes = [...dots.matchAll(/(\d+):(\d+)/g)].map(([, actor, timestamp]) => ({
     actor: Number(actor),
     timestamp: Number(timestamp),
   }));
-  return { state, writes };
+  return { state: `${siblings} ${isVisible}`, size, writes, stamp };
 }
 
 function newestTimestamp(version: string): Timestamp {

@@ -153,6 +153,11 @@ export class KeyElements {
     return isNews;
   }
 
+  /** False during a point lookup of an uncached collection, which has no `seen` or `size`. */
+  get isCached(): boolean {
+    return this.#known !== undefined;
+  }
+
   /** The version vector of all element writes seen so far. It changes whenever an element does. */
   get seen(): VersionVector {
     return this.#collection().seen;
