@@ -1,6 +1,6 @@
-/** The workloads of `npm run bench -- --commands`: collections, transactions and scripts. */
+/** The workloads of `npm run bench -- --commands` and `--core`. */
 import { createHash } from 'node:crypto';
-import { keyNumber as n, type Request } from './request-writer.ts';
+import { keyNumber as n, type Request, randomNumber } from './request-writer.ts';
 import type { Workload } from './workloads.ts';
 
 const value = 'x'.repeat(20);
@@ -50,7 +50,7 @@ function insertWorkload(name: string, request: Request): Workload {
 }
 
 function readWorkload(name: string, request: Request, fill: Request, count: number): Workload {
-  return workload(name, [request], { preload: { write: [fill], count } });
+  return workload(name, [request], { preload: { write: [fill], count }, isReadOnly: true });
 }
 
 function popWorkload(request: Request, fill: Request): Workload {
@@ -59,9 +59,12 @@ function popWorkload(request: Request, fill: Request): Workload {
 }
 
 function scriptWorkload(name: string, source: string, key: string, ...args: Request): Workload {
-  const sha1 = createHash('sha1').update(source).digest('hex');
   const setup = [['SCRIPT', 'LOAD', source]];
-  return workload(name, [['EVALSHA', sha1, '1', key, ...args]], { setup });
+  return workload(name, [evalSha(source, key, ...args)], { setup });
+}
+
+function evalSha(source: string, key: string, ...args: Request): Request {
+  return ['EVALSHA', createHash('sha1').update(source).digest('hex'), '1', key, ...args];
 }
 
 const hset = ['HSET', 'it', `field:${n}`, value];
@@ -91,3 +94,31 @@ export const commandWorkloads: readonly Workload[] = [
   workload('MULTI of 3 SET', [['MULTI'], ...sets, ['EXEC']]),
   workload('HSET and DEL', [job, ['DEL', `job:${n}`]], { keys: 'latest' }),
 ];
+
+/** The most common commands, each spread over `count` existing keys. Every write changes its key. */
+export function coreWorkloads(count: number): readonly Workload[] {
+  const define = (name: string, request: Request, fill = request): Workload =>
+    workload(name, [request], {
+      keysCount: count,
+      setup: [],
+      preload: { write: [fill], count, isReusable: true },
+      isReadOnly: fill !== request,
+    });
+  const newValue = randomNumber.padStart(value.length, 'x');
+  const set = ['SET', `string:${n}`, randomNumber.padStart(100, 'x')];
+  const keys = ['a', 'b', 'c'].map((name) => `${name}:${n}`);
+  const mset = ['MSET', ...keys.flatMap((key) => [key, newValue])];
+  const limit = evalSha(limiter, `limit:${n}`, '1', '3600');
+  return [
+    define('SET', set),
+    define('GET', ['GET', `string:${n}`], set),
+    define('MSET', mset),
+    define('MGET', ['MGET', ...keys], mset),
+    define('INCR', ['INCR', `count:${n}`]),
+    { ...define('limiter', limit), setup: [['SCRIPT', 'LOAD', limiter]] },
+    define('HSET', ['HSET', `hash:${n}`, 'field', newValue]),
+    define('ZADD', ['ZADD', `zset:${n}`, `1${randomNumber}`, 'member']),
+    // Last, because it is the only workload whose data keeps growing.
+    define('LPUSH', ['LPUSH', `list:${n}`, value]),
+  ];
+}

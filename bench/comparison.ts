@@ -4,7 +4,7 @@
  */
 import type { Measurement, Meter } from './meter.ts';
 import { formatNumber, median, printRow, type Row } from './table.ts';
-import type { Target } from './targets.ts';
+import { equivalentRedis, type Target, targetKind } from './targets.ts';
 import { type BenchmarkCase, formatCaseTitle } from './workloads.ts';
 
 /** A benchmark case and the servers to run it against. */
@@ -16,8 +16,11 @@ export interface CaseTargets {
 export interface ComparisonOptions {
   readonly rounds: number;
   readonly seconds: number;
-  /** Name of the server that is the baseline for ratios. */
-  readonly baseline: string;
+  /** Name of the baseline server for ratios. If undefined, each server's `equivalentRedis`. */
+  readonly baseline: string | undefined;
+  /** Label of the build that is the baseline for the `CPU share` column. */
+  readonly baselineBuild?: string | undefined;
+  readonly hasCounters?: boolean;
 }
 
 /** The measurements of one case on one server, one per round. */
@@ -45,10 +48,14 @@ const columns: readonly Column[] = [
   { title: 'client us', digits: 2, read: (m) => m.clientMicros },
   { title: 'RSS MB', digits: 0, read: (m) => m.residentBytes / 1e6 },
 ];
+const counterColumns: readonly Column[] = [
+  { title: 'KB/op', digits: 2, read: (m) => m.allocatedBytes / 1000 },
+  { title: 'frames/op', digits: 3, read: (m) => m.peerFrames },
+];
 export const ratioColumns: readonly Column[] = [throughput, p999, cpu];
 
-export function medianCells(rounds: readonly Measurement[]): Row {
-  return columns.map(({ read, digits }) => formatNumber(median(rounds.map(read)), digits));
+export function medianCells(rounds: readonly Measurement[], shown = columns): Row {
+  return shown.map(({ read, digits }) => formatNumber(median(rounds.map(read)), digits));
 }
 
 export const columnTitles = columns.map(({ title }) => title);
@@ -60,8 +67,8 @@ export async function compareServers(
   options: ComparisonOptions,
 ): Promise<readonly CaseResult[]> {
   const results: CaseResult[] = [];
-  console.log(`x: median of the per-round ratios to ${options.baseline}`);
-  printRow(comparisonHeader);
+  console.log(describeMethod(options));
+  printRow(comparisonHeader(options));
   for (const { item, targets } of matches) {
     const found = await measure(meter, { item, targets }, options);
     for (const row of comparisonRows(found, options)) printRow(row);
@@ -84,29 +91,55 @@ async function measure(
   return found;
 }
 
-export const comparisonHeader: Row = [
-  'case',
-  'server',
-  ...columnTitles,
-  'x ops/s',
-  'x p99.9',
-  'x CPU',
-];
+export function describeMethod({
+  rounds,
+  seconds,
+  baseline = 'redis-aof, or to redis-replicas for a ring',
+  baselineBuild,
+}: ComparisonOptions): string {
+  const share =
+    baselineBuild === undefined ? '' : ` CPU share is relative to build ${baselineBuild}.`;
+  return `Medians of ${rounds} rounds of ${seconds} s; x is the ratio to ${baseline}.${share}`;
+}
+
+export function comparisonHeader({ baselineBuild, hasCounters }: ComparisonOptions): Row {
+  return [
+    'case',
+    'server',
+    ...columnTitles,
+    'x ops/s',
+    'x p99.9',
+    'x CPU',
+    ...(baselineBuild === undefined ? [] : ['CPU share']),
+    ...(hasCounters ? counterColumns.map(({ title }) => title) : []),
+    'errors',
+  ];
+}
 
 /** Formats the results of one or more cases as table rows. */
 export function comparisonRows(
   results: readonly CaseResult[],
-  { baseline }: ComparisonOptions,
+  { baseline, baselineBuild, hasCounters }: ComparisonOptions,
 ): readonly Row[] {
   return results.map(({ item, name, rounds }) => {
-    const reference = results.find((other) => other.item === item && other.name === baseline);
-    const ratios = ratioColumns.map(({ read }) => {
+    const ratioTo = (server: string, { read }: Column): string => {
+      const reference = results.find((other) => other.item === item && other.name === server);
       const inRounds = rounds.flatMap((own, round) => {
         const other = reference?.rounds[round];
         return other === undefined ? [] : [read(own) / read(other)];
       });
       return formatNumber(median(inRounds), 2);
-    });
-    return [formatCaseTitle(item), name, ...medianCells(rounds), ...ratios];
+    };
+    return [
+      formatCaseTitle(item),
+      name,
+      ...medianCells(rounds),
+      ...ratioColumns.map((column) => ratioTo(baseline ?? equivalentRedis(name), column)),
+      ...(baselineBuild === undefined
+        ? []
+        : [ratioTo(`${targetKind(name)}@${baselineBuild}`, cpu)]),
+      ...(hasCounters ? medianCells(rounds, counterColumns) : []),
+      String(rounds.reduce((sum, { errorsCount }) => sum + errorsCount, 0)),
+    ];
   });
 }

@@ -7,6 +7,7 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import Denque from 'denque';
 import RedisParser from 'redis-parser';
+import { encodeRequest } from '../spec/support/raw-client.ts';
 
 export interface Endpoint {
   readonly host: string;
@@ -18,7 +19,7 @@ export interface ReplySink {
   /** Number of replies that make up one measured operation. */
   readonly repliesCount: number;
   onReply(latencyMicros: number): void;
-  /** Called for an error reply, in addition to `onReply`. */
+  /** Called instead of `onReply` for an operation that failed. */
   onError(error: Error): void;
 }
 
@@ -27,16 +28,28 @@ interface Waiter {
   reject(error: Error): void;
 }
 
+/** Operations that were sent together. */
+interface Batch {
+  /** The scheduled send time. */
+  readonly dueMicros: number;
+  readonly endsWithWait: boolean;
+  unansweredCount: number;
+  /** Successful operations that the reply to WAIT will complete. */
+  unconfirmedCount: number;
+}
+
+const waitRequest = encodeRequest('WAIT', '1', '10000');
 const readBuffer = Buffer.allocUnsafe(64 * 1024);
 
 export class LoadConnection {
   readonly #socket: Socket;
-  /** The scheduled send time of each command that is awaiting its reply. */
-  readonly #due = new Denque<number>();
+  readonly #due = new Denque<Batch>();
   readonly #sink: ReplySink;
   readonly #parser: RedisParser;
   #nowMicros = 0;
   #repliesCount = 0;
+  /** The first error among the replies to the current operation. */
+  #error: Error | undefined;
   #waiter: Waiter | undefined;
   #failure: Error | undefined;
 
@@ -49,11 +62,8 @@ export class LoadConnection {
   private constructor(endpoint: Endpoint, sink: ReplySink) {
     this.#sink = sink;
     this.#parser = new RedisParser({
-      returnReply: () => this.#reply(),
-      returnError: (error: Error) => {
-        sink.onError(error);
-        this.#reply();
-      },
+      returnReply: (reply: unknown) => this.#reply(reply),
+      returnError: (error: Error) => this.#reply(error),
       returnFatalError: (error: Error) => this.#fail(error),
       returnBuffers: true,
     });
@@ -70,9 +80,10 @@ export class LoadConnection {
     this.#socket.on('close', () => this.#fail(new Error('the server closed the connection')));
   }
 
-  send(requests: Buffer, count: number, dueMicros: number): void {
-    for (let index = 0; index < count; index += 1) this.#due.push(dueMicros);
-    this.#socket.write(requests);
+  /** With `endsWithWait`, the operations complete only when a replica has acknowledged them. */
+  send(requests: Buffer, count: number, dueMicros: number, endsWithWait: boolean): void {
+    this.#due.push({ dueMicros, endsWithWait, unansweredCount: count, unconfirmedCount: 0 });
+    this.#socket.write(endsWithWait ? Buffer.concat([requests, waitRequest]) : requests);
   }
 
   /** Resolves once all replies have arrived. Rejects if the connection closes first. */
@@ -94,16 +105,43 @@ export class LoadConnection {
     if (this.#due.length === 0) this.#waiter?.resolve();
   }
 
-  #reply(): void {
+  #reply(reply: unknown): void {
+    const batch = this.#due.peekFront();
+    if (batch === undefined) this.#fail(new Error(`unexpected reply: ${reply}`));
+    else if (batch.unansweredCount === 0) this.#handleWaitReply(batch, reply);
+    else this.#handleCommandReply(batch, reply);
+  }
+
+  #handleCommandReply(batch: Batch, reply: unknown): void {
+    this.#error ??= findError(reply);
     this.#repliesCount += 1;
     if (this.#repliesCount % this.#sink.repliesCount !== 0) return;
-    this.#sink.onReply(this.#nowMicros - (this.#due.shift() ?? this.#nowMicros));
+    if (this.#error !== undefined) this.#sink.onError(this.#error);
+    else if (batch.endsWithWait) batch.unconfirmedCount += 1;
+    else this.#sink.onReply(this.#nowMicros - batch.dueMicros);
+    this.#error = undefined;
+    batch.unansweredCount -= 1;
+    if (batch.unansweredCount === 0 && !batch.endsWithWait) this.#due.shift();
+  }
+
+  #handleWaitReply({ unconfirmedCount, dueMicros }: Batch, reply: unknown): void {
+    for (let index = 0; index < unconfirmedCount; index += 1) {
+      if (Number(reply) >= 1) this.#sink.onReply(this.#nowMicros - dueMicros);
+      else this.#sink.onError(new Error(`WAIT 1 returned ${reply}`));
+    }
+    this.#due.shift();
   }
 
   #fail(error: Error): void {
     this.#failure ??= error;
     this.#waiter?.reject(this.#failure);
   }
+}
+
+/** Also looks inside an array, where EXEC reports its failed commands. */
+function findError(reply: unknown): Error | undefined {
+  if (Array.isArray(reply)) return reply.find((element) => element instanceof Error);
+  return reply instanceof Error ? reply : undefined;
 }
 
 /** Returns the microseconds since the process started. */

@@ -21,9 +21,12 @@ export interface Load {
   readonly seconds: number;
   /** Stops a closed loop early after this many commands. */
   readonly maxCommands?: number;
+  /** Sends `WAIT 1` after each pipeline that contains a write. */
+  readonly waitsForReplica?: boolean;
 }
 
 export interface LoadResult {
+  /** Successful commands. Failed ones count only in `errorsCount`. */
   readonly commandsCount: number;
   readonly writesCount: number;
   readonly seconds: number;
@@ -35,6 +38,8 @@ export interface LoadResult {
   /** CPU time used by the load generator. */
   readonly cpuMicros: number;
 }
+
+type Send = (connection: LoadConnection, count: number, dueMicros: number) => void;
 
 /**
  * Sleep between iterations of the open loop. It uses Atomics.wait, because Node's timers would add
@@ -61,11 +66,17 @@ export async function runLoad(load: Load): Promise<LoadResult> {
       LoadConnection.open(roundRobin(load.endpoints, index), sink),
     ),
   );
+  const send: Send = (connection, count, dueMicros) => {
+    const writesBefore = writer.writesCount;
+    const requests = writer.next(count);
+    const endsWithWait = load.waitsForReplica === true && writer.writesCount > writesBefore;
+    connection.send(requests, count, dueMicros, endsWithWait);
+  };
   const cpuBefore = process.cpuUsage();
   const startMicros = nowMicros();
   await (load.pace.kind === 'closed'
-    ? runClosed(connections, writer, load, load.pace.pipeline)
-    : runOpen(connections, writer, load, load.pace.perSecond));
+    ? runClosed(connections, send, load, load.pace.pipeline)
+    : runOpen(connections, send, load, load.pace.perSecond));
   const seconds = (nowMicros() - startMicros) / 1e6;
   const { user, system } = process.cpuUsage(cpuBefore);
   for (const connection of connections) connection.close();
@@ -82,7 +93,7 @@ export async function runLoad(load: Load): Promise<LoadResult> {
 
 async function runClosed(
   connections: readonly LoadConnection[],
-  writer: RequestWriter,
+  send: Send,
   { seconds, maxCommands = Number.POSITIVE_INFINITY }: Load,
   pipeline: number,
 ): Promise<void> {
@@ -92,7 +103,7 @@ async function runClosed(
     for (let now = nowMicros(); now < endMicros && left > 0; now = nowMicros()) {
       const count = Math.min(pipeline, left);
       left -= count;
-      connection.send(writer.next(count), count, now);
+      send(connection, count, now);
       await connection.idle();
     }
   };
@@ -101,7 +112,7 @@ async function runClosed(
 
 async function runOpen(
   connections: readonly LoadConnection[],
-  writer: RequestWriter,
+  send: Send,
   { seconds }: Load,
   perSecond: number,
 ): Promise<void> {
@@ -111,7 +122,7 @@ async function runOpen(
   let sent = 0;
   while (sent < count) {
     for (const now = nowMicros(); sent < count && dueAt(sent) <= now; sent += 1) {
-      roundRobin(connections, sent).send(writer.next(1), 1, dueAt(sent));
+      send(roundRobin(connections, sent), 1, dueAt(sent));
     }
     Atomics.wait(sleepCell, 0, 0, sleepMs);
     await new Promise(setImmediate);

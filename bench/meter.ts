@@ -2,10 +2,11 @@
 import type { LoadGenerator } from './generator.ts';
 import { Histogram } from './histogram.ts';
 import type { LoadPacing, LoadResult } from './load.ts';
+import type { Counters } from './probe.ts';
 import { cpuMicros, residentBytes, waitUntilIdle } from './processes.ts';
 import type { Request } from './request-writer.ts';
 import type { Target } from './targets.ts';
-import type { BenchmarkCase, Workload } from './workloads.ts';
+import { type BenchmarkCase, formatCaseTitle, type Workload } from './workloads.ts';
 
 export interface Measurement {
   readonly perSecond: number;
@@ -20,11 +21,17 @@ export interface Measurement {
   readonly residentBytes: number;
   /** Load generator CPU time per command. */
   readonly clientMicros: number;
+  /** Heap allocation per command. This and `peerFrames` are NaN without a counters probe. */
+  readonly allocatedBytes: number;
+  readonly peerFrames: number;
+  readonly errorsCount: number;
 }
 
 export interface MeterOptions {
   readonly connectionsCount: number;
   readonly keysCount: number;
+  /** Commands that warm up each case of a workload with custom commands. */
+  readonly warmUpCommands?: number;
 }
 
 /** The data set that is currently loaded on a target. */
@@ -43,12 +50,15 @@ const preloadSeconds = 3600;
 const warmUpWorkload: Workload = { name: 'warm up', reads: 0.5, keys: 'uniform' };
 const warmUpPace: LoadPacing = { kind: 'closed', pipeline: 1 };
 const warmUpSeconds = 20;
-const warmUpCommands = 50_000;
+export const defaultWarmUpCommands = 50_000;
 
 export class Meter {
+  /** Failed commands so far, including those of preloads and warm-ups. */
+  errorsCount = 0;
   readonly #generator: LoadGenerator;
   readonly #options: MeterOptions;
   readonly #records = new Map<Target, Dataset>();
+  readonly #preloaded = new Set<string>();
   readonly #warmed = new Set<string>();
 
   constructor(generator: LoadGenerator, options: MeterOptions) {
@@ -70,6 +80,8 @@ export class Meter {
     const records = await (write === undefined
       ? this.#preloadKeys(target, item.valueBytes)
       : this.#prepareWorkload(target, item));
+    const probe = target.probe?.kind === 'counters' ? target.probe : undefined;
+    const stopCounting = await probe?.start<Counters>(target.pids);
     const before = cpuMicros(target.pids);
     const maxCommands = preload?.isConsumed === true ? preload.count : undefined;
     const result = await this.#run(target, item, records.count, seconds, maxCommands);
@@ -78,6 +90,12 @@ export class Meter {
     }
     const resident = residentBytes(target.pids);
     if (!isFollowed) await waitUntilIdle(target.pids);
+    const usedMicros = cpuMicros(target.pids) - before;
+    const counters = await stopCounting?.();
+    const perCommand = (name: keyof Counters): number => {
+      const total = counters?.reduce((sum, one) => sum + (one[name] ?? Number.NaN), 0);
+      return (total ?? Number.NaN) / result.commandsCount;
+    };
     const latencies = new Histogram(result.latencyCounts);
     const atMs = (percent: number): number => latencies.percentile(percent) / 1000;
     return {
@@ -85,9 +103,12 @@ export class Meter {
       p50Ms: atMs(50),
       p99Ms: atMs(99),
       p999Ms: atMs(99.9),
-      cpuMicros: (cpuMicros(target.pids) - before) / result.commandsCount,
+      cpuMicros: usedMicros / result.commandsCount,
       residentBytes: resident,
       clientMicros: result.cpuMicros / result.commandsCount,
+      allocatedBytes: perCommand('allocatedBytes'),
+      peerFrames: perCommand('framesCount'),
+      errorsCount: result.errorsCount,
     };
   }
 
@@ -118,15 +139,22 @@ export class Meter {
       const workload = { ...preloadWorkload, write };
       return this.#run(target, { ...item, workload, pace: preloadPace }, 0, preloadSeconds, count);
     };
-    if (setup.length > 0) await send(setup, 1);
-    if (preload !== undefined) await send(preload.write, preload.count);
-    const warmed = `${target.name} ${name}`;
+    const preloaded = `${target.name} ${name}`;
+    const warmed = `${target.name} ${formatCaseTitle(item)}`;
+    const isLoaded = this.#preloaded.has(preloaded);
+    if (!isLoaded) {
+      if (setup.length > 0) await send(setup, 1);
+      if (preload !== undefined) await send(preload.write, preload.count);
+      if (preload?.isReusable === true) this.#preloaded.add(preloaded);
+    }
     if (!this.#warmed.has(warmed)) {
       this.#warmed.add(warmed);
+      const { warmUpCommands = defaultWarmUpCommands } = this.#options;
       await this.#run(target, item, 0, preloadSeconds, warmUpCommands);
+      await waitUntilIdle(target.pids);
       return this.#prepareWorkload(target, item);
     }
-    await waitUntilIdle(target.pids);
+    if (!isLoaded) await waitUntilIdle(target.pids);
     return { count: 0, valueBytes: 0 };
   }
 
@@ -145,8 +173,10 @@ export class Meter {
       pace,
       seconds,
       maxCommands,
+      waitsForReplica: target.waitsForReplica === true && workload.isReadOnly !== true,
     });
     const { errorsCount, firstError } = result;
+    this.errorsCount += errorsCount;
     if (errorsCount > 0) console.log(`${target.name}: ${errorsCount} errors, first ${firstError}`);
     return result;
   }

@@ -3,26 +3,38 @@
  *
  *   npm run bench:profile [-- --seconds 8] [--report]
  *
+ *   [--targets node,ring]  [--pipelines 16]
+ *   [--workloads HSET,...]   workloads of `npm run bench -- --core` instead of GET and SET
+ *   [--functions 30]         also list the functions with the most self time
+ *   [--output DIR]           save each profile as a .cpuprofile file
+ *
  * Time spent in `base` is attributed to the caller. LevelDB's background threads are not included.
  */
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { SourceMap } from 'node:module';
 import { join } from 'node:path';
-import { fileURLToPath, pathToFileURL } from 'node:url';
-import { RingProcess, until } from '../spec/support/ring-process.ts';
+import { fileURLToPath } from 'node:url';
 import { root } from '../spec/support/root.ts';
 import { parseOptions } from '../spec/support/script-options.ts';
-import { createTempDirectory } from '../spec/support/server-process.ts';
+import { coreWorkloads } from './commands.ts';
 import { LoadGenerator } from './generator.ts';
 import { Meter } from './meter.ts';
+import { parsePipelines, parsePositive, selectByName } from './options.ts';
+import { Probe } from './probe.ts';
 import { formatMarkdownTable, type Row } from './table.ts';
-import { type BenchmarkCase, formatCaseTitle } from './workloads.ts';
+import { builtInTargets, type Target } from './targets.ts';
+import { type BenchmarkCase, formatCaseTitle, type Workload } from './workloads.ts';
 
 const { values } = parseOptions(import.meta.url, {
   seconds: { type: 'string', default: '8' },
+  targets: { type: 'string' },
+  workloads: { type: 'string' },
+  pipelines: { type: 'string', default: '16' },
+  functions: { type: 'string' },
+  output: { type: 'string' },
   report: { type: 'boolean', default: false },
 });
-const seconds = Number(values.seconds);
+const seconds = parsePositive('seconds', values.seconds);
 
 /** The format of a V8 CPU profile. */
 interface Profile {
@@ -34,6 +46,7 @@ interface Profile {
       readonly lineNumber: number;
       readonly columnNumber: number;
     };
+    readonly hitCount?: number;
     readonly children?: readonly number[];
   }[];
   readonly samples: readonly number[];
@@ -60,11 +73,14 @@ const componentByFolder: Readonly<Record<string, Component>> = {
   runtime: 'server',
   commands: 'commands',
   coordinator: 'coordinator',
+  transactions: 'coordinator',
   leadership: 'coordinator',
   ring: 'coordinator',
   membership: 'coordinator',
   transport: 'transport',
   replica: 'replica',
+  records: 'replica',
+  collections: 'replica',
   causal: 'replica',
   strings: 'replica',
   antientropy: 'antientropy',
@@ -73,14 +89,23 @@ const componentByFolder: Readonly<Record<string, Component>> = {
   'classic-level': 'storage',
 };
 
-const cases: readonly BenchmarkCase[] = [
-  { name: 'GET', reads: 1 },
-  { name: 'SET', reads: 0 },
-].map(({ name, reads }) => ({
-  workload: { name, reads, keys: 'uniform' },
-  valueBytes: 100,
-  pace: { kind: 'closed', pipeline: 16 },
-}));
+const workloads: readonly Workload[] =
+  values.workloads === undefined
+    ? [
+        { name: 'GET', reads: 1, keys: 'uniform' },
+        { name: 'SET', reads: 0, keys: 'uniform' },
+      ]
+    : selectByName('workloads', values.workloads, coreWorkloads(10_000), ({ name }) => name);
+const cases = workloads.flatMap((workload) =>
+  parsePipelines(values.pipelines).map(
+    (pipeline): BenchmarkCase => ({
+      workload,
+      valueBytes: 100,
+      pace: { kind: 'closed', pipeline },
+    }),
+  ),
+);
+const targetTitles: Readonly<Record<string, string>> = { node: 'one node', ring: 'one of 3' };
 
 const heading = `# Bench: profile
 
@@ -94,43 +119,56 @@ nodes and the load generator share two cores.
 
 const sourceMaps = new Map<string, SourceMap>();
 const columns: { readonly title: string; readonly micros: ReadonlyMap<Component, number> }[] = [];
+const probe = new Probe('profile');
+const candidates = builtInTargets({ nodes: 3, probe }).filter(({ name }) => name in targetTitles);
+const targets = selectByName('targets', values.targets, candidates, ({ name }) => name);
 const generator = new LoadGenerator();
 try {
-  for (const nodes of [1, 3]) columns.push(...(await profileRing(nodes)));
+  for (const target of targets) await profileTarget(await target.start());
 } finally {
   generator.stop();
 }
 report();
 
-async function profileRing(nodes: number): Promise<typeof columns> {
-  const file = join(createTempDirectory(), 'node.cpuprofile');
-  const preload = `NODE_OPTIONS=--import=${pathToFileURL(join(root, 'bench', 'profiler.js'))}`;
-  const ring = await RingProcess.start({
-    nodes,
-    directives: ['--request-timeout-ms', '10000'],
-    prefix: (index) => (index === 0 ? ['env', `PROFILE=${file}`, preload] : []),
-  });
+async function profileTarget(target: Target): Promise<void> {
   try {
     const meter = new Meter(generator, { connectionsCount: 50, keysCount: 100_000 });
-    const name = nodes === 1 ? 'one node' : `one of ${nodes}`;
-    const endpoints = ring.nodes.map(({ host, port }) => ({ host, port }));
-    const pids = ring.nodes.map(({ pid }) => pid);
-    const target = { name, endpoints, pids, remove: async () => {} };
-    const found: typeof columns = [];
     for (const item of cases) {
       await meter.measure(target, item, 2);
-      process.kill(ring.node(0).pid, 'SIGUSR2');
+      const stop = await probe.start<Profile>(target.pids.slice(0, 1));
       const { perSecond } = await meter.measure(target, item, seconds, true);
-      process.kill(ring.node(0).pid, 'SIGUSR2');
-      await until('the profile is written', async () => existsSync(file));
-      const profile = JSON.parse(readFileSync(file, 'utf8')) as Profile;
-      rmSync(file);
-      const micros = microsPerCommand(profile, perSecond * seconds);
-      found.push({ title: `${formatCaseTitle(item)}, ${name}`, micros });
+      const [profile] = (await stop()) as [Profile];
+      const title = `${formatCaseTitle(item)}, ${targetTitles[target.name]}`;
+      columns.push({ title, micros: microsPerCommand(profile, perSecond * seconds) });
+      if (values.functions !== undefined) {
+        printFunctions(title, profile, parsePositive('functions', values.functions));
+      }
+      if (values.output !== undefined) {
+        const name = `${target.name} ${formatCaseTitle(item)}`.replaceAll(/\W+/g, '-');
+        mkdirSync(values.output, { recursive: true });
+        writeFileSync(join(values.output, `${name}.cpuprofile`), JSON.stringify(profile));
+      }
     }
-    return found;
+    if (meter.errorsCount > 0) process.exitCode = 1;
   } finally {
-    await ring.remove();
+    await target.remove();
+  }
+}
+
+/** Prints the `count` functions with the largest share of the samples that are not idle. */
+function printFunctions(title: string, { nodes }: Profile, count: number): void {
+  const hits = new Map<string, number>();
+  let total = 0;
+  for (const { callFrame, hitCount = 0 } of nodes) {
+    if (callFrame.functionName === '(idle)') continue;
+    const file = sourceOf(callFrame).replace(/^.*?\/(?=(lib|node_modules)\/)/, '');
+    const name = `${callFrame.functionName || '(anonymous)'} ${file}`;
+    hits.set(name, (hits.get(name) ?? 0) + hitCount);
+    total += hitCount;
+  }
+  console.log(`Self time, ${title}`);
+  for (const [name, own] of [...hits].sort((a, b) => b[1] - a[1]).slice(0, count)) {
+    console.log(`${((100 * own) / total).toFixed(1).padStart(6)}%  ${name}`);
   }
 }
 

@@ -14,6 +14,7 @@ import {
   columnTitles,
   comparisonHeader,
   comparisonRows,
+  describeMethod,
   medianCells,
   ratioColumns,
 } from './comparison.ts';
@@ -59,22 +60,22 @@ export function reportComparison(
   write(
     'comparison',
     describeMethod(options),
-    [comparisonHeader, ...comparisonRows(findings, options)],
+    [comparisonHeader(options), ...comparisonRows(findings, options)],
     charts,
   );
 }
 
-export function reportCommands(findings: readonly CaseResult[], options: ComparisonOptions): void {
+export function reportCommands(
+  name: 'commands' | 'core',
+  findings: readonly CaseResult[],
+  options: ComparisonOptions,
+): void {
   write(
-    'commands',
+    name,
     describeMethod(options),
-    [comparisonHeader, ...comparisonRows(findings, options)],
+    [comparisonHeader(options), ...comparisonRows(findings, options)],
     [],
   );
-}
-
-function describeMethod({ rounds, seconds, baseline }: ComparisonOptions): string {
-  return `Medians of ${rounds} rounds of ${seconds} s; x is the ratio to ${baseline}.`;
 }
 
 export function reportTimelines(timelines: readonly Timeline[]): void {

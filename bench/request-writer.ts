@@ -25,6 +25,9 @@ export interface Traffic extends KeySpace {
 
 /** Placeholder that is replaced by the chosen key number. */
 export const keyNumber = '#'.repeat(12);
+/** Placeholder for a random number, so that a server cannot skip a write as unchanged. */
+export const randomNumber = '?'.repeat(9);
+const randomLimit = 10 ** randomNumber.length;
 
 /** Keys have redis-benchmark's format, `key:000000000000`. */
 const key = `key:${keyNumber}`;
@@ -60,29 +63,41 @@ export class RequestWriter {
   #append(target: Buffer, start: number): number {
     const isRead = this.#random() < this.#reads;
     if (!isRead) this.writesCount += 1;
-    const { bytes, digitsEnds } = isRead ? this.#read : this.#write;
+    const { bytes, keyEnds, randomEnds } = isRead ? this.#read : this.#write;
     target.set(bytes, start);
     const number = isRead ? this.#keys.toRead() : this.#keys.toWrite();
-    for (const end of digitsEnds) {
-      for (let at = start + end - 1, rest = number; rest > 0; at -= 1) {
-        target[at] = 48 + (rest % 10);
-        rest = Math.floor(rest / 10);
-      }
+    for (const end of keyEnds) writeDigits(target, start + end, number);
+    for (const end of randomEnds) {
+      writeDigits(target, start + end, Math.floor(this.#random() * randomLimit));
     }
     return start + bytes.length;
   }
 }
 
+function writeDigits(target: Buffer, end: number, number: number): void {
+  for (let at = end - 1, rest = number; rest > 0; at -= 1) {
+    target[at] = 48 + (rest % 10);
+    rest = Math.floor(rest / 10);
+  }
+}
+
 interface Template {
   readonly bytes: Buffer;
-  readonly digitsEnds: readonly number[];
+  readonly keyEnds: readonly number[];
+  readonly randomEnds: readonly number[];
 }
 
 function buildTemplate(requests: readonly Request[]): Template {
-  const text = requests.map((request) => encodeRequest(...request).toString('latin1')).join('');
-  const numbers = [...text.matchAll(new RegExp(keyNumber, 'g'))];
-  return {
-    bytes: Buffer.from(text.replaceAll(keyNumber, '0'.repeat(keyNumber.length)), 'latin1'),
-    digitsEnds: numbers.map(({ index }) => index + keyNumber.length),
+  let text = requests.map((request) => encodeRequest(...request).toString('latin1')).join('');
+  const zeroOut = (placeholder: string): readonly number[] => {
+    const ends: number[] = [];
+    text = text.replaceAll(placeholder, (_, at: number) => {
+      ends.push(at + placeholder.length);
+      return '0'.repeat(placeholder.length);
+    });
+    return ends;
   };
+  const keyEnds = zeroOut(keyNumber);
+  const randomEnds = zeroOut(randomNumber);
+  return { bytes: Buffer.from(text, 'latin1'), keyEnds, randomEnds };
 }

@@ -1,7 +1,6 @@
 /**
  * Benchmark cases: combinations of a workload, a value size, and a pipeline depth or request rate.
  */
-import { commandWorkloads } from './commands.ts';
 import type { LoadPacing } from './load.ts';
 import type { Request, Traffic } from './request-writer.ts';
 
@@ -13,6 +12,8 @@ export interface Workload extends Pick<Traffic, 'reads' | 'keys' | 'write'> {
   readonly setup?: readonly Request[];
   /** Data that is loaded after the `setup` requests. */
   readonly preload?: Preload;
+  /** True if the requests in `write` only read. */
+  readonly isReadOnly?: boolean;
 }
 
 export interface Preload {
@@ -24,6 +25,8 @@ export interface Preload {
    * commands.
    */
   readonly isConsumed?: boolean;
+  /** True if the data is loaded once instead of before each measurement. */
+  readonly isReusable?: boolean;
 }
 
 export interface BenchmarkCase {
@@ -56,13 +59,19 @@ const allSizes = [100, 1024];
 export function selectCases(
   isFull: boolean,
   perSecond?: readonly number[],
+  pipelines?: readonly number[],
 ): readonly BenchmarkCase[] {
-  const paces = perSecond?.map(open);
+  const paces = perSecond?.map(open) ?? pipelines?.map(closed);
   if (isFull) return casesOf(allWorkloads, allSizes, paces ?? [1, 16, 64].map(closed));
   return paces === undefined ? quickCases : casesOf([set, get], [100], paces);
 }
 
-export const commandCases = casesOf(commandWorkloads, [0], [1, 16].map(closed));
+export function commandCases(
+  workloads: readonly Workload[],
+  pipelines: readonly number[] = [1, 16],
+): readonly BenchmarkCase[] {
+  return casesOf(workloads, [0], pipelines.map(closed));
+}
 
 function casesOf(
   workloads: readonly Workload[],

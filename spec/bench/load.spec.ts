@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { expect } from 'chai';
 import { type Load, runLoad } from '../../bench/load.ts';
-import { keyNumber } from '../../bench/request-writer.ts';
+import { keyNumber, RequestWriter, randomNumber } from '../../bench/request-writer.ts';
 
 const traffic = {
   reads: 0,
@@ -106,6 +106,34 @@ describe('the load generator', () => {
     });
     const { errorsCount, firstError } = await runLoad(load);
     expect([errorsCount, firstError]).to.deep.equal([3, 'ERR number 1']);
+  });
+
+  for (const [title, replies, waitsForReplica, expected] of [
+    ['does not count an error reply as work', '+OK\r\n-ERR no\r\n', false, [1, 1]],
+    ['detects an error inside an array', '*2\r\n:1\r\n-ERR no\r\n+OK\r\n', false, [1, 1]],
+    ['ends a pipeline with one WAIT that is not counted', '+OK\r\n+OK\r\n:1\r\n', true, [2, 0]],
+    ['fails writes that no replica acknowledged', '+OK\r\n+OK\r\n:0\r\n', true, [0, 2]],
+  ] as const) {
+    it(title, async () => {
+      const { load, received } = await serve((socket) => socket.write(replies));
+      const pace = { kind: 'closed', pipeline: 2 } as const;
+      const result = await runLoad({ ...load, pace, maxCommands: 2, waitsForReplica });
+      expect([result.commandsCount, result.errorsCount]).to.deep.equal(expected);
+      expect(received().match(/WAIT/g) ?? []).to.have.length(waitsForReplica ? 1 : 0);
+    });
+  }
+
+  it('sends no WAIT after reads', async () => {
+    const { load, received } = await serve((socket) => socket.write('$-1\r\n'));
+    const reads = { ...traffic, reads: 1, keys: 'uniform' } as const;
+    await runLoad({ ...load, traffic: reads, waitsForReplica: true });
+    expect(received()).not.to.include('WAIT');
+  });
+
+  it('fills in random numbers independently of the key', () => {
+    const write = [['SET', keyNumber, randomNumber]];
+    const request = new RequestWriter({ ...traffic, write }, () => 0.25).next(1);
+    expect(String(request)).to.include('000000000000\r\n$9\r\n250000000\r\n');
   });
 
   it('fails when the server closes a connection with requests outstanding', async () => {
