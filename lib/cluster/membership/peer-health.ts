@@ -7,7 +7,7 @@
 
 import { peerErrorTexts } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { andThen, isPromise, type MaybePromise } from '../../base/maybe-promise.ts';
+import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
 import type { System, Timer } from '../../base/runtime/interfaces.ts';
 import type { PeerStatus } from '../gossip/member.ts';
 import { PeerError, type PeerId, type Transport } from '../transport/transport.ts';
@@ -119,7 +119,8 @@ export class PeerHealth {
       peer.hasPinged = true;
       this.#options.onPing(peer.member, body, this.#system.clock.monotonicMs() - ageMs);
       const ready = this.#options.beforePingReply(from);
-      if (isPromise(ready) && peer.core.status === 'down') {
+      // The peer is evidently back, so skip the reconnect backoff, which can exceed a second.
+      if (peer.core.status === 'down') {
         this.#transport.redial(from);
         this.#ping(peer);
       }
