@@ -17,6 +17,7 @@ import { changesRing } from './ring-changes.ts';
 import { simulateSessions } from './sessions.ts';
 import { type SimOutcome, simulate } from './simulate.ts';
 import { type PlanSizeName, planSizeOf, planSizes } from './sizes.ts';
+import { simulateStartups } from './startups.ts';
 import { simulateTransfers } from './transfers.ts';
 
 type LinearKind = 'linear' | `linear-${LinearScenario}`;
@@ -29,6 +30,7 @@ const workloads = {
   overwrites: simulateOverwrites,
   queues: simulateQueues,
   sessions: simulateSessions,
+  startups: simulateStartups,
   transfers: simulateTransfers,
 } as const;
 type WorkloadKind = keyof typeof workloads;

@@ -32,6 +32,30 @@ export const mutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'ST1',
+    why: 'a starting node acquires leadership before all members can route to it',
+    only: 'startups',
+    edits: [
+      {
+        file: 'lib/cluster/leadership/leadership-attempt.ts',
+        find: 'if (missing.length === 0) return [];',
+        replace: 'if (missing.length >= 0) return [];',
+      },
+    ],
+  },
+  {
+    name: 'ST2',
+    why: 'members wait for their reconnect backoff although a restarted node pings them',
+    only: 'startups',
+    edits: [
+      {
+        file: 'lib/cluster/membership/peer-health.ts',
+        find: 'this.#transport.redial(from);',
+        replace: '',
+      },
+    ],
+  },
+  {
     name: 'DB1',
     why: 'members do not adopt a raised number of databases',
     only: 'databases',

@@ -83,7 +83,7 @@ export const transactionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/cluster/leadership/leadership.ts',
-        find: 'await broadcastTerm(this.#deps, leadershipKinds.shutdown, this.#term, shutdownTimeoutMs, noop);',
+        find: 'await this.#broadcast(leadershipKinds.shutdown, shutdownTimeoutMs);',
         replace: '',
       },
     ],

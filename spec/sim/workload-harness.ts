@@ -53,6 +53,8 @@ export interface WorkloadResult {
 type Scenario = (harness: WorkloadHarness, random: SeededRandom) => Promise<WorkloadResult>;
 
 export interface WorkloadRingOptions {
+  /** A constant network delay, instead of a random one. */
+  readonly delayMs?: number;
   readonly members?: number;
   readonly quorum?: string;
   /** If false, hints are disabled and anti-entropy is blocked until all faults have ended. */
@@ -71,7 +73,7 @@ export async function runWorkload(
   seed: number,
   name: string,
   scenario: Scenario,
-  { members = nodes, quorum = '3 2 2', hasHints = true }: WorkloadRingOptions = {},
+  { members = nodes, quorum = '3 2 2', hasHints = true, delayMs }: WorkloadRingOptions = {},
 ): Promise<SimOutcome> {
   const random = randomStream(seed, name);
   const ring = new SimRing(seed, {
@@ -83,6 +85,7 @@ export async function runWorkload(
       appendfsync: random.chance(0.5) ? 'always' : 'everysec',
     },
     ...(random.chance(0.5) && { network: { delayMs: jitteryDelayMs } }),
+    ...(delayMs !== undefined && { network: { delayMs: () => delayMs } }),
   });
   const failures: string[] = [];
   let counts: WorkloadResult['counts'] = new Map();

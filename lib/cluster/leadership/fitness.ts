@@ -38,23 +38,27 @@ export class CoordinatorFitness {
   }
 
   /**
-   * Call once at startup. Returns true if other members should keep coordinating until this node
-   * catches up.
+   * Call before the first acquisition. Returns true if other members should keep coordinating until
+   * this node is fit. A process that is busy starting often appears remote, and would otherwise
+   * acquire leadership only to step down again.
    */
-  start(): boolean {
-    this.#isCatchingUp = this.#deps.isBehind() && this.#deps.isReplaceable();
-    if (this.#isCatchingUp) this.#checksLeft = 0;
-    return this.#isCatchingUp;
+  checkAtStartup(): boolean {
+    if (!this.#deps.isReplaceable()) return false;
+    this.#isCatchingUp = this.#deps.isBehind();
+    if (this.#isSlow()) this.#checksLeft = 0;
+    return this.shouldStepDown;
+  }
+
+  #isSlow(): boolean {
+    return this.#deps.isRemote() || this.#starvation.isStarved || this.#isCatchingUp;
   }
 
   /** Re-evaluates whether to step down. Call it periodically. */
   check(): void {
     const { clock, random } = this.#deps.system;
-    const isRemote = this.#deps.isRemote();
     this.#isCatchingUp &&= this.#deps.isBehind();
     this.#starvation.check(clock.monotonicMs(), clock.cpuMs());
-    const isSlow = this.#starvation.isStarved || isRemote || this.#isCatchingUp;
-    if (!isSlow || !this.#deps.isReplaceable()) this.#checksLeft = undefined;
+    if (!this.#isSlow() || !this.#deps.isReplaceable()) this.#checksLeft = undefined;
     else if (this.#checksLeft === undefined) {
       this.#checksLeft = random.below(this.#deps.countOthers());
     } else if (this.#checksLeft > 0) this.#checksLeft -= 1;

@@ -6,7 +6,7 @@
  * received as the other's substitute. The node with the higher ID then withdraws and retries
  * (wait-die: Rosenkrantz, Stearns and Lewis, 1978).
  */
-import { Deferred } from '../../base/maybe-promise.ts';
+import { Deferred, noop } from '../../base/maybe-promise.ts';
 import { sleepFor, waitAtMost } from '../../base/runtime/interfaces.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import type { PeerId } from '../transport/transport.ts';
@@ -15,6 +15,7 @@ import {
   broadcastTerm,
   decodeYieldAck,
   leadershipRetryMs,
+  type YieldAck,
 } from './leadership-messages.ts';
 import {
   drainTimeoutMs,
@@ -36,6 +37,50 @@ export interface LeadershipAttemptDeps extends BroadcastDeps, LeadershipYieldDep
   observeTimestamp(timestamp: Timestamp): void;
 }
 
+/**
+ * Waits until every member could yield without delay, like Raft's pre-vote. The probe is a
+ * leadership request for the current, even term, so it changes no routing. Returns the members that
+ * were still missing at the timeout and had been from the beginning.
+ */
+export async function probeMembers(
+  deps: BroadcastDeps,
+  term: Term,
+  isWanted: () => boolean,
+): Promise<readonly PeerId[]> {
+  const { clock, timers } = deps.system;
+  const endAtMs = clock.monotonicMs() + acquireTimeoutMs;
+  let unreachable = deps.others();
+  while (isWanted() && clock.monotonicMs() < endAtMs) {
+    const missing = await requestFromAll(deps, term, endAtMs - clock.monotonicMs(), noop);
+    if (missing.length === 0) return [];
+    unreachable = unreachable.filter((id) => missing.includes(id));
+    await sleepFor(timers, leadershipRetryMs);
+  }
+  return unreachable;
+}
+
+/**
+ * Sends a leadership request to all members. Returns those that did not reply although this node or
+ * a responder can reach them.
+ */
+async function requestFromAll(
+  deps: BroadcastDeps,
+  term: Term,
+  withinMs: number,
+  onAck: (id: PeerId, ack: YieldAck) => void,
+): Promise<readonly PeerId[]> {
+  const unanswered = new Set(deps.others());
+  const reachable = new Set<PeerId>();
+  await broadcastTerm(deps, leadershipKinds.acquire, term, withinMs, (id, reply) => {
+    unanswered.delete(id);
+    if (reply === undefined) return;
+    const ack = decodeYieldAck(reply);
+    onAck(id, ack);
+    for (const peer of ack.reachable) reachable.add(peer);
+  });
+  return [...unanswered].filter((id) => reachable.has(id) || deps.isUp(id));
+}
+
 export class LeadershipAttempt {
   /** True once all members have yielded and only a short final delay remains. */
   isAlmostDone = false;
@@ -45,18 +90,20 @@ export class LeadershipAttempt {
   readonly #queuedSlots = new Set<number>();
   readonly #withdrawn = new Deferred<void>();
 
-  constructor(deps: LeadershipAttemptDeps, yielder: LeadershipYield) {
-    this.#deps = deps;
+  /** The `unreachable` members are not asked. They learn of the new term from pings. */
+  constructor(
+    deps: LeadershipAttemptDeps,
+    yielder: LeadershipYield,
+    unreachable: readonly PeerId[],
+  ) {
+    this.#deps = { ...deps, others: () => deps.others().filter((id) => !unreachable.includes(id)) };
     this.#yielder = yielder;
     this.#endAtMs = deps.system.clock.monotonicMs() + acquireTimeoutMs;
   }
 
-  /**
-   * Returns false if the attempt was withdrawn. Calls `nextTerm` just before contacting the
-   * members.
-   */
-  async run(nextTerm: () => Term): Promise<boolean> {
-    await Promise.race([this.#waitForAllToYield(nextTerm), this.#withdrawn]);
+  /** Returns false if the attempt was withdrawn. */
+  async run(term: Term): Promise<boolean> {
+    await Promise.race([this.#waitForAllToYield(term), this.#withdrawn]);
     return this.#withdrawn.pending;
   }
 
@@ -74,7 +121,7 @@ export class LeadershipAttempt {
     this.#withdrawn.resolve();
   }
 
-  async #waitForAllToYield(nextTerm: () => Term): Promise<void> {
+  async #waitForAllToYield(term: Term): Promise<void> {
     const { isSeenBy, isSubstitute, system, inFlight } = this.#deps;
     const { timers } = system;
     const sent = inFlight.settledExcept((member, slot) => !isSubstitute(member, slot), timers);
@@ -82,8 +129,6 @@ export class LeadershipAttempt {
     // Members running release 5394cea route writes to this node as soon as they see it.
     while (this.#remainingMs() > 0 && !this.#legacyMembers().every(isSeenBy))
       await sleepFor(timers, leadershipRetryMs);
-    if (!this.#withdrawn.pending) return;
-    const term = nextTerm();
     while (this.#remainingMs() > 0 && !(await this.#requestFromAll(term)))
       await sleepFor(timers, leadershipRetryMs);
     await drained;
@@ -94,29 +139,13 @@ export class LeadershipAttempt {
     await sleepFor(timers, strayRequestMs);
   }
 
-  /**
-   * Requests leadership from all members. Returns true if every member that any responder can reach
-   * has replied.
-   */
+  /** Returns true if every reachable member has yielded. */
   async #requestFromAll(term: Term): Promise<boolean> {
-    const { observeTimestamp, others } = this.#deps;
-    const unanswered = new Set(others());
-    const reachable = new Set<PeerId>();
-    await broadcastTerm(
-      this.#deps,
-      leadershipKinds.acquire,
-      term,
-      this.#remainingMs(),
-      (id, reply) => {
-        unanswered.delete(id);
-        if (reply === undefined) return;
-        const ack = decodeYieldAck(reply);
-        observeTimestamp(ack.newest);
-        this.#yielder.recordTerm(id, ack.term);
-        for (const peer of ack.reachable) reachable.add(peer);
-      },
-    );
-    return ![...unanswered].some((id) => reachable.has(id));
+    const missing = await requestFromAll(this.#deps, term, this.#remainingMs(), (id, ack) => {
+      this.#deps.observeTimestamp(ack.newest);
+      this.#yielder.recordTerm(id, ack.term);
+    });
+    return missing.length === 0;
   }
 
   #remainingMs(): number {

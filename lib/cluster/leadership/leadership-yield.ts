@@ -8,7 +8,13 @@ import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { type System, waitAtMost } from '../../base/runtime/interfaces.ts';
 import type { PeerId } from '../transport/transport.ts';
 import type { InFlight } from './in-flight.ts';
-import { firstTerm, type MemberTerm, type MemberTerms, type Term } from './terms.ts';
+import {
+  firstTerm,
+  isCoordinatingTerm,
+  type MemberTerm,
+  type MemberTerms,
+  type Term,
+} from './terms.ts';
 
 /** Maximum wait for in-flight writes. It counts toward the 9 s allowed for a clean shutdown. */
 export const drainTimeoutMs = 2500;
@@ -54,10 +60,12 @@ export class LeadershipYield {
   /**
    * Resolves once this node routes writes to the member and has none in flight at a substitute
    * coordinator. A repeated request reuses the first wait, because writes forwarded since then are
-   * themselves waiting for the member.
+   * themselves waiting for the member. A request for an even term is a probe, which waits only
+   * until the member is up.
    */
   async yieldTo(id: PeerId, term: Term): Promise<void> {
     const known = this.recordTerm(id, term);
+    if (!isCoordinatingTerm(term)) return this.#untilUp(id);
     if (known.yielded === undefined && id < this.#deps.self) this.#preferred.add(id);
     known.yielded ??= this.#drainFor(id);
     await known.yielded;
@@ -98,8 +106,12 @@ export class LeadershipYield {
    * queues them until this node has yielded.
    */
   async #drainFor(id: PeerId): Promise<void> {
-    const { isUp, nextChange, isSubstitute, system, inFlight } = this.#deps;
-    while (!isUp(id)) await nextChange();
+    const { isUp, isSubstitute, system, inFlight } = this.#deps;
+    if (!isUp(id)) await this.#untilUp(id);
     await inFlight.settledExcept((member, slot) => !isSubstitute(member, slot, id), system.timers);
+  }
+
+  async #untilUp(id: PeerId): Promise<void> {
+    while (!this.#deps.isUp(id)) await this.#deps.nextChange();
   }
 }

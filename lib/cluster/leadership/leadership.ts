@@ -1,11 +1,15 @@
 /**
  * Transfers write coordination between members (Dynamo, section 4.5). A startup, clean shutdown or
  * process pause delays writes briefly, but never lets two nodes coordinate a key at once.
+ * `leadership-core.ts` defines the states and transitions; this file performs their I/O.
  *
- * Acquiring: a node that has started asks every member for leadership. Each member routes writes to
- * it from then on, and replies once its earlier writes have finished. The node queues incoming
- * writes until all members have replied. That includes members that only its peers can reach so
- * far, because they still route to another owner.
+ * Probing: a node that has started first waits until the members can route to it. Other owners
+ * coordinate its keys meanwhile, so no client waits (rule: probe before acquiring).
+ *
+ * Acquiring: the node then asks every member for leadership. Each member routes writes to it from
+ * then on, and replies once its earlier writes have finished. The node queues incoming writes until
+ * all members have replied. That includes members that only its peers can reach so far, because
+ * they still route to another owner.
  *
  * Stepping down: a stopping node finishes the writes it has started and queues new ones. It then
  * notifies all members, which switch to the next owner, and rejects the queued writes so that their
@@ -37,12 +41,20 @@ import type { InFlight } from './in-flight.ts';
 import {
   LeadershipAttempt,
   type LeadershipAttemptDeps,
+  probeMembers,
   strayRequestMs,
 } from './leadership-attempt.ts';
+import {
+  initialState,
+  type LeadershipEvent,
+  type LeadershipTask,
+  phaseRules,
+  step,
+} from './leadership-core.ts';
 import { broadcastTerm, decodeTerm, encodeYieldAck } from './leadership-messages.ts';
 import { drainTimeoutMs, LeadershipYield } from './leadership-yield.ts';
 import { leadershipKinds } from './peer-kinds.ts';
-import { firstTerm, isCoordinatingTerm, type Term } from './terms.ts';
+import type { Term } from './terms.ts';
 
 /**
  * Maximum number of times an unstarted request is rerouted to a new coordinator. If all nodes are
@@ -92,24 +104,23 @@ export interface LeadershipDeps
   newest(): Timestamp;
 }
 
+type TaskResult = 'done' | 'failed';
+/** Performs a task and returns its result. `isCurrent` is false once another task has replaced it. */
+type TaskRunner = (isCurrent: () => boolean) => Promise<TaskResult>;
+
 export class Leadership {
   readonly #deps: LeadershipDeps;
-  #term: Term = 0;
-  /**
-   * The latest term announced to peers. It is ahead of `#term` while leadership is being acquired.
-   */
-  #announcedTerm: Term = 0;
-  /**
-   * Queued writes wait on this. It resolves when the node acquires leadership and rejects when it
-   * steps down. Undefined while the node is serving.
-   */
-  #ready: Deferred<void> | undefined = new Deferred();
-  /** ID of the leadership transition in progress, or 0 if there is none. */
-  #change = 0;
+  #state = initialState;
+  /** The rules of the current phase, cached because every request reads them. */
+  #rules = phaseRules[initialState.phase];
+  /** The number of tasks started so far, which identifies the current one. */
+  #taskId = 0;
+  /** Queued operations wait on this. It settles when the node next runs or rejects requests. */
+  #queue = new Deferred<void>();
+  readonly #started = new Deferred<void>();
+  readonly #stopped = new Deferred<void>();
   /** Incremented whenever a leadership transition may have changed write routing. */
   changes = 0;
-  /** True while the node is stepping down after a process pause. */
-  isResuming = false;
   #ranAtMs = 0;
   #heartbeatAtMs = 0;
   readonly #heartbeatListeners = new Set<() => void>();
@@ -122,13 +133,22 @@ export class Leadership {
   readonly #fitness: CoordinatorFitness;
   readonly #yielder: LeadershipYield;
   #timer: Timer | undefined;
-  #isStopping = false;
-  /** True while the node finishes its in-flight writes before stepping down. */
-  #isDraining = false;
   /** The current attempt to acquire leadership, if any. */
   #attempt: LeadershipAttempt | undefined;
-  /** True while transactions that this node forwarded may still need to lease its keys. */
-  #mustGrantLeases = false;
+  /** Members that the probe gave up on. The attempt that follows does not wait for them again. */
+  #unreachable: readonly PeerId[] = [];
+  /** Resolves once the members have acknowledged the latest step-down. */
+  #announced: Promise<void> | undefined;
+  readonly #tasks: Readonly<Record<LeadershipTask, TaskRunner>> = {
+    probe: (isCurrent) => this.#probeAtStartup(isCurrent),
+    acquire: () => this.#acquire(),
+    drain: (isCurrent) => this.#withDrainTimeout(this.#drain(isCurrent)),
+    drainLocal: () => this.#withDrainTimeout(this.#drainLocal(this.#deps.inFlight)),
+    announce: () => this.#announce(),
+    flush: () => this.#flush(),
+    rest: () => this.#rest(),
+    recover: (isCurrent) => this.#recover(isCurrent),
+  };
 
   constructor(deps: LeadershipDeps) {
     this.#deps = deps;
@@ -144,7 +164,7 @@ export class Leadership {
 
   get term(): Term {
     this.#checkHealth();
-    return this.#term;
+    return this.#state.term;
   }
 
   /**
@@ -154,7 +174,7 @@ export class Leadership {
    */
   get isCoordinating(): boolean {
     this.#checkHealth();
-    return this.#isDraining || (this.#ready === undefined && this.#isInTerm());
+    return this.#rules.coordinates;
   }
 
   /**
@@ -163,7 +183,7 @@ export class Leadership {
    */
   get isServing(): boolean {
     this.#checkHealth();
-    return this.#ready === undefined;
+    return this.#rules.requests === 'run';
   }
 
   /**
@@ -176,16 +196,18 @@ export class Leadership {
 
   /** True if the node is in a leadership transition and will serve requests again afterwards. */
   get willServeAgain(): boolean {
-    return !this.#isStopping && !this.isServing;
+    return this.#state.reason !== 'shutdown' && !this.isServing;
   }
 
   /** True if the node grants key leases to transactions, including its own. */
   get grantsLeases(): boolean {
-    return this.isServing || this.#mustGrantLeases;
+    this.#checkHealth();
+    return this.#rules.grantsLeases;
   }
 
-  #isInTerm(): boolean {
-    return isCoordinatingTerm(this.#term);
+  /** True while the node is stepping down after a process pause or a failed attempt. */
+  get isResuming(): boolean {
+    return this.#rules.isChanging && this.#state.reason === 'interrupted';
   }
 
   /**
@@ -241,7 +263,7 @@ export class Leadership {
    * the new routing.
    */
   get isChanging(): boolean {
-    return this.#change !== 0;
+    return this.#rules.isChanging;
   }
 
   /**
@@ -250,7 +272,7 @@ export class Leadership {
    */
   run<T>(operation: () => MaybePromise<T>, slot?: number): MaybePromise<T> {
     if (slot !== undefined) this.#attempt?.recordQueued(slot);
-    return this.#ready === undefined ? operation() : this.#ready.then(operation);
+    return this.#rules.requests === 'run' ? operation() : this.#queue.then(operation);
   }
 
   /**
@@ -262,7 +284,7 @@ export class Leadership {
     transport.handle(leadershipKinds.acquire, async ({ from, body }) => {
       await this.#yielder.yieldTo(from, decodeTerm(body));
       const reachable = others().filter((id) => id !== from && isUp(id));
-      return encodeYieldAck({ newest: newest(), term: this.#term, reachable });
+      return encodeYieldAck({ newest: newest(), term: this.#state.term, reachable });
     });
     transport.handle(leadershipKinds.stepDown, ({ from, body }) => {
       this.#yielder.recordTerm(from, decodeTerm(body));
@@ -292,21 +314,44 @@ export class Leadership {
       this.#rejectQueued();
       this.#attempt?.checkDeadlock();
     });
-    if (!this.#fitness.start()) {
-      await this.#acquire();
-      return;
-    }
-    this.#announcedTerm = firstTerm;
-    await this.#stepDown(true);
-    void this.#reacquire();
+    this.#dispatch(this.#fitness.checkAtStartup() ? 'startUnfit' : 'start');
+    await Promise.race([this.#started, this.#stopped]);
   }
 
   /** Steps down for shutdown. Resolves once no member depends on this node. */
   async stop(): Promise<void> {
-    this.#isStopping = true;
     this.#timer?.cancel();
-    this.#attempt?.withdraw();
-    await this.#stepDown(false);
+    this.#dispatch('stop');
+    await this.#stopped;
+  }
+
+  /** Applies an event to the state machine. Nothing else changes the state. */
+  #dispatch(event: LeadershipEvent): void {
+    const next = step(this.#state, event);
+    if (next === undefined) return;
+    const { phase } = next.state;
+    this.#state = next.state;
+    this.#rules = phaseRules[phase];
+    this.changes += 1;
+    const { requests } = this.#rules;
+    if (requests === 'queue' && !this.#queue.pending) this.#queue = new Deferred();
+    if (phase === 'abandoning') this.#attempt?.withdraw();
+    if (next.task !== undefined) void this.#runTask(next.task);
+    if (phase === 'stopped') this.#stopped.resolve();
+    // The queue is settled last, because its operations run synchronously and may cause events.
+    if (requests === 'reject') this.#queue.reject(new NotCoordinator());
+    if (requests === 'run') {
+      this.#started.resolve();
+      this.#queue.resolve();
+    }
+  }
+
+  async #runTask(task: LeadershipTask): Promise<void> {
+    this.#taskId += 1;
+    const id = this.#taskId;
+    const isCurrent = (): boolean => this.#taskId === id;
+    const result = await this.#tasks[task](isCurrent);
+    if (isCurrent()) this.#dispatch(result);
   }
 
   #isFit(): boolean {
@@ -333,111 +378,80 @@ export class Leadership {
     if (stalled) {
       this.#resumedAtMs = nowMs;
       this.#interruptedAtMs = nowMs;
-      this.#isDraining = false;
-      this.#mustGrantLeases = false;
-    } else if (this.#isFit()) return;
-    const isCoordinating = this.#ready === undefined && this.#isInTerm();
-    if (isCoordinating && !this.#isStopping) void this.#stepDownAndReacquire(stalled);
+      this.#dispatch('paused');
+    } else if (!this.#isFit()) this.#dispatch('unfit');
   }
 
   /**
    * Rejects the queued writes if this node can never serve again, since they would wait forever.
    */
   #rejectQueued(): void {
-    const ready = this.#ready;
-    if (ready === undefined || this.#deps.mayServe()) return;
-    this.#ready = new Deferred();
-    ready.reject(new NotCoordinator());
+    const queue = this.#queue;
+    if (!queue.pending || this.#deps.mayServe()) return;
+    this.#queue = new Deferred();
+    queue.reject(new NotCoordinator());
   }
 
-  async #stepDownAndReacquire(stalled: boolean): Promise<void> {
-    await this.#stepDown(stalled);
-    await this.#sleep(strayRequestMs);
-    await this.#reacquire();
+  async #probeAtStartup(isCurrent: () => boolean): Promise<TaskResult> {
+    await this.#probe(isCurrent);
+    return this.#fitness.checkAtStartup() ? 'failed' : 'done';
   }
 
-  /** Acquires leadership again as soon as this node is fit to coordinate. */
-  async #reacquire(): Promise<void> {
-    if (!this.#isFit()) await this.#untilFit();
-    if (this.#isStopping) return;
-    this.#ready = new Deferred();
-    await this.#acquire();
-  }
-
-  /**
-   * Keeps serving while it waits, because peers send reads here when no owner of a key is
-   * coordinating.
-   */
-  async #untilFit(): Promise<void> {
-    this.#ready = undefined;
-    while (!this.#isStopping && !this.#isFit()) await this.#sleep(strayRequestMs);
-  }
-
-  async #acquire(): Promise<void> {
-    const change = this.#beginChange();
+  async #probe(isCurrent: () => boolean): Promise<void> {
     const startedAtMs = this.#deps.system.clock.monotonicMs();
-    this.#attempt = new LeadershipAttempt(this.#deps, this.#yielder);
-    if (this.#isStopping) this.#attempt.withdraw();
-    const isComplete = await this.#attempt.run(() => {
-      this.#announcedTerm = this.#term + 1;
-      return this.#announcedTerm;
-    });
-    this.#attempt = undefined;
-    // After a process pause, members that had already yielded may have switched to another
-    // coordinator.
-    const hasFailed = this.lostLeadershipSince(startedAtMs) || !isComplete;
-    if (!this.#isStopping && !hasFailed) {
-      this.#term = this.#announcedTerm;
-      const ready = this.#ready;
-      this.#ready = undefined;
-      ready?.resolve();
-    }
-    this.#endChange(change);
-    if (!this.#isStopping && hasFailed) await this.#stepDownAndReacquire(true);
+    const unreachable = await probeMembers(this.#deps, this.#state.term, isCurrent);
+    // A process pause may have used up the time that the members had to reply.
+    this.#unreachable = this.stalledSince(startedAtMs) ? [] : unreachable;
   }
 
-  async #stepDown(stalled: boolean): Promise<void> {
-    // Do not finish in-flight writes after a process pause: another node may have coordinated these
-    // keys meanwhile.
-    if (this.#ready === undefined && this.#isInTerm() && !stalled) {
-      this.#isDraining = true;
-      this.#mustGrantLeases = true;
-    }
-    const ready = this.#ready ?? new Deferred<void>();
-    this.#ready = ready;
-    const change = this.#beginChange();
-    this.isResuming = stalled;
-    await this.#withDrainTimeout(stalled ? this.#drainLocal(this.#deps.inFlight) : this.#drain());
-    this.#isDraining = false;
-    this.#mustGrantLeases = false;
-    this.changes += 1;
+  async #acquire(): Promise<TaskResult> {
+    this.#attempt = new LeadershipAttempt(this.#deps, this.#yielder, this.#unreachable);
+    this.#unreachable = [];
+    const isComplete = await this.#attempt.run(this.#state.term + 1);
+    this.#attempt = undefined;
+    this.#checkHealth();
+    return isComplete ? 'done' : 'failed';
+  }
+
+  async #announce(): Promise<'done'> {
+    const { clock, timers } = this.#deps.system;
     // Requests started so far must not execute here any more, because they may be retried
     // elsewhere.
-    this.#interruptedAtMs = this.#deps.system.clock.monotonicMs();
-    this.#announcedTerm += this.#announcedTerm % 2;
-    this.#term = this.#announcedTerm;
-    const announced = broadcastTerm(
-      this.#deps,
-      leadershipKinds.stepDown,
-      this.#term,
-      stepDownTimeoutMs,
-      noop,
-    );
+    this.#interruptedAtMs = clock.monotonicMs();
+    this.#announced = this.#broadcast(leadershipKinds.stepDown, stepDownTimeoutMs);
     // Peers must learn of the step-down before they receive the rejections or rerouted writes.
     // Otherwise they would send those writes back here, and later writes would overtake them at the
     // next owner.
-    await waitAtMost(this.#deps.system.timers, strayRequestMs, announced);
-    ready.reject(new NotCoordinator());
-    this.isResuming = false;
-    this.#endChange(change);
-    await announced;
-    await broadcastTerm(this.#deps, leadershipKinds.shutdown, this.#term, shutdownTimeoutMs, noop);
+    await waitAtMost(timers, strayRequestMs, this.#announced);
+    return 'done';
+  }
+
+  async #flush(): Promise<'done'> {
+    await this.#announced;
+    await this.#broadcast(leadershipKinds.shutdown, shutdownTimeoutMs);
+    return 'done';
+  }
+
+  async #rest(): Promise<TaskResult> {
+    await this.#sleep(strayRequestMs);
+    return this.#isFit() ? 'done' : 'failed';
+  }
+
+  /** Waits until this node is fit to coordinate and the members can route to it. */
+  async #recover(isCurrent: () => boolean): Promise<TaskResult> {
+    while (isCurrent() && !this.#isFit()) await this.#sleep(strayRequestMs);
+    await this.#probe(isCurrent);
+    return this.#isFit() ? 'done' : 'failed';
+  }
+
+  #broadcast(kind: number, withinMs: number): Promise<void> {
+    return broadcastTerm(this.#deps, kind, this.#state.term, withinMs, noop);
   }
 
   /**
    * Waits for this node's in-flight operations, and then for the transactions that leased its keys.
    */
-  async #drain(): Promise<void> {
+  async #drain(isCurrent: () => boolean): Promise<void> {
     const { forwardedTransactions, inFlight, system } = this.#deps;
     const localDrained = Promise.all([
       this.#drainLocal(inFlight),
@@ -445,7 +459,7 @@ export class Leadership {
     ]);
     await waitAtMost(system.timers, forwardedTimeoutMs, this.#drainAll());
     await localDrained;
-    this.#mustGrantLeases = false;
+    if (isCurrent()) this.#dispatch('drained');
     await this.#drainLocal(inFlight);
   }
 
@@ -463,19 +477,9 @@ export class Leadership {
     await Promise.all([inFlight.settled(), forwardedTransactions.settled()]);
   }
 
-  #withDrainTimeout(finished: Promise<void>): Promise<void> {
-    return waitAtMost(this.#deps.system.timers, drainTimeoutMs, finished);
-  }
-
-  #beginChange(): number {
-    this.changes += 1;
-    this.#change = this.changes;
-    return this.#change;
-  }
-
-  #endChange(change: number): void {
-    if (this.#change === change) this.#change = 0;
-    this.changes += 1;
+  async #withDrainTimeout(finished: Promise<void>): Promise<'done'> {
+    await waitAtMost(this.#deps.system.timers, drainTimeoutMs, finished);
+    return 'done';
   }
 
   #sleep(ms: number): Promise<void> {

@@ -35,6 +35,8 @@ interface Scenario {
   /** The member running release 5394cea, and whether it sees the others as up. */
   legacy?: string | undefined;
   legacySeesPeers?: boolean;
+  /** The member that sees `a` as down. */
+  disconnected?: string | undefined;
 }
 
 /** Starts three members on a 1 ms network and waits until they have acquired leadership. */
@@ -90,7 +92,7 @@ async function startMembers(
       others: () => names.filter((other) => other !== name),
       acceptsWrites: () => true,
       mayServe: () => true,
-      isUp: () => true,
+      isUp: (id) => id !== names[0] || scenario.disconnected !== name.charAt(0),
       isLegacy: (id) => scenario.legacy === id.charAt(0),
       isSeenBy: () => scenario.legacySeesPeers !== false,
       isRemote: () => scenario.remote === name.charAt(0),
@@ -254,6 +256,62 @@ describe('leadership of a node that must catch up after startup', () => {
     await time.run(all[2].leadership.stop());
     await time.advance(300);
     expect(state([all[0], all[1]])).to.deep.equal([true, true]);
+  });
+});
+
+describe('leadership of a starting node', () => {
+  /** Starts `a` under the given conditions, after the other members. */
+  const startLast = async (time: VirtualTime, conditions: Partial<Scenario>) => {
+    const scenario: Scenario = { ms: 0, heartbeats: 0, behind: 'a' };
+    const [a, b, c] = [...(await startMembers(time, scenario, ['a'])).values()] as [
+      Member,
+      Member,
+      Member,
+    ];
+    Object.assign(scenario, { behind: undefined }, conditions);
+    void a.leadership.start();
+    return { a, b, c, scenario };
+  };
+
+  it('attracts no writes until every member sees it as up', async () => {
+    const time = new VirtualTime(1);
+    const { a, b, scenario } = await startLast(time, { disconnected: 'c' });
+    await time.advance(2000);
+    expect(b.terms.isCoordinating(0)).to.equal(false);
+    scenario.disconnected = undefined;
+    await time.advance(1100);
+    expect(a.leadership.isCoordinating).to.equal(true);
+  });
+
+  it('does not wait again for a member that never answered the probe', async () => {
+    const time = new VirtualTime(1);
+    const { a } = await startLast(time, { disconnected: 'c' });
+    await time.advance(11_500);
+    expect(a.leadership.isCoordinating).to.equal(true);
+  });
+
+  it('waits for every member to yield if a pause used up the time for the probe', async () => {
+    const time = new VirtualTime(1);
+    const { a, c, scenario } = await startLast(time, { disconnected: 'c' });
+    await time.advance(100);
+    const operation = c.inFlight.begin();
+    Object.assign(scenario, { ms: 11_000, disconnected: undefined });
+    await time.advance(2000);
+    expect(a.leadership.isCoordinating).to.equal(false);
+    operation.end();
+    await time.advance(100);
+    expect(a.leadership.isCoordinating).to.equal(true);
+  });
+
+  it('does not acquire leadership while it is slower than its peers', async () => {
+    const time = new VirtualTime(1);
+    const { a, b, scenario } = await startLast(time, {});
+    scenario.remote = 'a';
+    for (let elapsedMs = 0; elapsedMs < 300; elapsedMs += 1) {
+      await time.advance(1);
+      expect(b.terms.isCoordinating(0)).to.equal(false);
+    }
+    expect(a.leadership.isServing).to.equal(true);
   });
 });
 
