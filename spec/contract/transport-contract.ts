@@ -9,7 +9,11 @@ import {
   DiallerHandshake,
   handshakeVersion,
 } from '../../lib/cluster/transport/handshake.ts';
-import { type Frame, FrameReader, FrameWriter } from '../../lib/cluster/transport/peer-frames.ts';
+import {
+  FrameReader,
+  FrameWriter,
+  type PeerMessage,
+} from '../../lib/cluster/transport/peer-frames.ts';
 import {
   PeerTransport,
   type PeerTransportOptions,
@@ -140,7 +144,14 @@ async function listenAsFakePeer(machine: Machine, bytes: Buffer): Promise<Listen
   const { random, hashes, timers } = machine.system;
   const nodeId = random.bytes(20);
   return machine.sockets.listen({ host: machine.host, port: 0 }, (socket) => {
-    const party = { nodeId, clusterName: 'ring', secret, nonce: random.bytes(16), hashes };
+    const party = {
+      nodeId,
+      clusterName: 'ring',
+      secret,
+      nonce: random.bytes(16),
+      minProtocol: 1,
+      hashes,
+    };
     const handshake = new AcceptorHandshake(party, () => 1);
     return {
       onOpen: () => undefined,
@@ -159,13 +170,13 @@ class FakePeer {
   readonly ready = new Deferred<Socket>();
   readonly closed = new Deferred<string>();
   readonly #reader = new FrameReader(mega);
-  readonly #replyHandlers: ((frame: Frame) => void)[] = [];
+  readonly #replyHandlers: ((frame: PeerMessage) => void)[] = [];
 
   constructor(from: Machine, to: Node) {
     const { random, hashes } = from.system;
     const nodeId = random.bytes(20);
     const nonce = random.bytes(16);
-    const party = { nodeId, clusterName: 'ring', secret, nonce, hashes };
+    const party = { nodeId, clusterName: 'ring', secret, nonce, minProtocol: 1, hashes };
     const handshake = new DiallerHandshake(party);
     const socket = from.sockets.connect(to.address, {
       onOpen: () => socket.write([handshake.opening()]),
@@ -308,6 +319,36 @@ export function transportContract(name: string, make: () => Promise<TransportHar
       await harness.run(call);
       await harness.run(a.request(b, 'after'));
       expect(seen).to.deep.equal(['first', 'second', 'final']);
+    });
+
+    it('sends the messages of one tick in one frame', async () => {
+      const [a, b] = await pair();
+      expect([a.transport.protocolOf(b.peerId), b.transport.protocolOf(a.peerId)]).to.deep.equal([
+        2, 2,
+      ]);
+      expect(a.transport.protocolOf('unknown')).to.equal(undefined);
+      const { frames, messages } = a.transport.sent;
+      const replies = ['x', 'y', 'z'].map((text) =>
+        a.transport.call(b.peerId, 1, Buffer.from(text), 5000).then(String),
+      );
+      expect(a.transport.sent).to.deep.equal({ frames: frames + 1, messages: messages + 3 });
+      expect(await harness.run(Promise.all(replies))).to.deep.equal(['x', 'y', 'z']);
+    });
+
+    it('sends one message per frame to a protocol 1 peer', async () => {
+      const b = await start(1);
+      const protocols: unknown[] = [];
+      const reply = new Deferred<Buffer>();
+      b.transport.handle(2, ({ from }) => {
+        if (protocols.push(b.transport.protocolOf(from)) === 2) reply.resolve(emptyBytes);
+        return reply;
+      });
+      const peer = new FakePeer(harness.machine(0), b);
+      const token = Math.floor(b.machine.system.clock.monotonicMs());
+      await harness.run(Promise.all([peer.request(2, token), peer.request(2, token)]));
+      expect(protocols).to.deep.equal([1, 1]);
+      expect(b.transport.sent.frames).to.equal(b.transport.sent.messages);
+      await harness.run(peer.end());
     });
 
     it('preserves request order on a link for a burst of mixed sizes', async () => {

@@ -51,6 +51,7 @@ import {
   type HandshakeParty,
   type HandshakeStep,
 } from '../../lib/cluster/transport/handshake.ts';
+import { advertiseProtocol } from '../../lib/cluster/transport/peer-protocol.ts';
 import { decodeLayout, encodeLayout } from '../../lib/model/ring/layout.ts';
 import { memberId } from '../model/ring/arbitraries.ts';
 import {
@@ -65,7 +66,14 @@ import { codecTarget, type FuzzTarget, tamperProofTarget } from './target.ts';
 
 function party(index: number): HandshakeParty {
   const [nodeId, nonce] = [Buffer.alloc(20, index), Buffer.alloc(16, index)];
-  return { nodeId, nonce, clusterName: 'carts', secret: 'secret', hashes };
+  return {
+    nodeId,
+    nonce: advertiseProtocol(nonce, 2),
+    minProtocol: 1,
+    clusterName: 'carts',
+    secret: 'secret',
+    hashes,
+  };
 }
 
 const dialler = new DiallerHandshake(party(1));

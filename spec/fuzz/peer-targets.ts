@@ -6,7 +6,11 @@ import { emptyBytes } from '../../lib/base/bytes.ts';
 import { RedisError, StoreError } from '../../lib/base/errors.ts';
 import { Pings } from '../../lib/cluster/leadership/pings.ts';
 import { RingClock } from '../../lib/cluster/membership/ring-clock.ts';
-import { type Frame, FrameReader, FrameWriter } from '../../lib/cluster/transport/peer-frames.ts';
+import {
+  FrameReader,
+  FrameWriter,
+  type PeerMessage,
+} from '../../lib/cluster/transport/peer-frames.ts';
 import { decodeBatch, encodeBatch } from '../../lib/commands/forwarding/forwarded-batch.ts';
 import { decodeRecord, recordBytes, writeRecord } from '../../lib/model/causal/record-codec.ts';
 import { encodeEndpoint } from '../../lib/model/ring/client-endpoint.ts';
@@ -109,7 +113,7 @@ const hash = { low: -5, high: 2 ** 30 };
 
 function readFrames(pieces: readonly Buffer[]): DecodedStream {
   const reader = new FrameReader(maxFrameBytes);
-  const frames: Frame[] = [];
+  const frames: PeerMessage[] = [];
   for (const piece of pieces) {
     reader.push(piece);
     for (let frame = reader.next(); frame !== undefined; frame = reader.next()) frames.push(frame);
@@ -120,7 +124,10 @@ function readFrames(pieces: readonly Buffer[]): DecodedStream {
 
 function framesOf(count: number, bodyBytes = 1): Buffer {
   const writer = new FrameWriter();
-  for (let id = 0; id < count; id += 1) writer.write(7, id, 2 ** 40, Buffer.alloc(bodyBytes, id));
+  for (let id = 0; id < count; id += 1) {
+    writer.write(7, id, 2 ** 40 + id, Buffer.alloc(bodyBytes, id));
+    if (id % 3 === 1) writer.endFrame();
+  }
   return Buffer.concat(writer.take());
 }
 

@@ -72,6 +72,10 @@ export class ChaosTransport implements Transport {
     this.#options = options;
   }
 
+  get sent(): Transport['sent'] {
+    return this.#inner.sent;
+  }
+
   get port(): number {
     return this.#inner.port;
   }

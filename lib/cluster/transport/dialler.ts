@@ -17,7 +17,7 @@ import {
   pingAfterMs,
   redialMs,
 } from './limits.ts';
-import { type Frame, frameHeaderBytes, pingKind, replyKinds } from './peer-frames.ts';
+import { frameHeaderBytes, type PeerMessage, pingKind, replyKinds } from './peer-frames.ts';
 import { type LinkContext, type LinkOwner, PeerLink } from './peer-link.ts';
 import { PendingCalls } from './pending-calls.ts';
 import type { Sockets } from './sockets.ts';
@@ -166,7 +166,7 @@ export class Dialler implements LinkOwner {
     this.#deps.onReceived(this.#peerId);
   }
 
-  onFrame({ kind, requestId, token, body }: Frame): void {
+  onMessage({ kind, requestId, token, body }: PeerMessage): void {
     const link = this.#link;
     if (link === undefined) return;
     link.token = token;

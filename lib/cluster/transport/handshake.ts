@@ -18,7 +18,9 @@ import { assert } from '../../base/assert.ts';
 import { emptyBytes, readU48, writeU48 } from '../../base/bytes.ts';
 import { encodeLossless } from '../../base/lossless-utf8.ts';
 import type { Hashes } from '../../base/runtime/interfaces.ts';
+import { advertisedProtocol } from './peer-protocol.ts';
 
+/** The version of these four messages. The nonces carry the version of the peer protocol. */
 export const handshakeVersion = 2;
 export const nonceBytes = 16;
 const magic = Buffer.from('RDYN');
@@ -45,6 +47,11 @@ export const handshakeRefusals = {
   cluster: { code: 2, text: 'the cluster-names differ' },
   secret: { code: 3, text: 'the peer-secrets differ' },
   remote: { code: 4, text: 'without peer-secret only nodes of the same machine may connect' },
+  /** Sent as `version`, which the outdated peer can decode. */
+  outdated: {
+    code: 1,
+    text: 'its peer protocol is too old; upgrade every member to 0.2.0 first, then to this version',
+  },
 } as const;
 
 type Refusal = keyof typeof handshakeRefusals;
@@ -66,6 +73,7 @@ export type HandshakeStep =
       readonly send: Buffer;
       readonly peerId: Buffer;
       readonly token: number;
+      readonly protocol: number;
     }
   | HandshakeRefused;
 
@@ -84,8 +92,10 @@ export interface HandshakeParty {
   readonly nodeId: Buffer;
   readonly clusterName: string;
   readonly secret: string;
-  /** A random value that is unique to this handshake. */
+  /** A value that is unique to this handshake, from `advertiseProtocol`. */
   readonly nonce: Buffer;
+  /** An authenticated peer with an older protocol is refused. */
+  readonly minProtocol: number;
   readonly hashes: Pick<Hashes, 'hmacSha256' | 'equal'>;
 }
 
@@ -121,6 +131,14 @@ function refuse(refusal: Refusal, send: Buffer, theirs?: string): HandshakeRefus
   return { kind: 'refused', send, by: 'us', refusal, ...(theirs !== undefined && { theirs }) };
 }
 
+function agreedProtocol({ diallerNonce, acceptorNonce }: Session): number {
+  return Math.min(advertisedProtocol(diallerNonce), advertisedProtocol(acceptorNonce));
+}
+
+function refuseOutdated(protocol: number): HandshakeRefused {
+  return refuse('outdated', Buffer.from([handshakeRefusals.outdated.code]), String(protocol));
+}
+
 function refusedByPeer(code: number): HandshakeRefused {
   const found = Object.entries(handshakeRefusals).find(([, row]) => row.code === code);
   const refusal = (found?.[0] ?? 'stranger') as Refusal;
@@ -145,7 +163,7 @@ export class DiallerHandshake implements Handshake {
   readonly #party: HandshakeParty;
   #received = emptyBytes;
   /** Set once the acceptor's proof has been verified. */
-  #peerId: Buffer | undefined;
+  #session: Session | undefined;
 
   constructor(party: HandshakeParty) {
     validateParty(party);
@@ -165,7 +183,7 @@ export class DiallerHandshake implements Handshake {
 
   receive(bytes: Buffer): HandshakeStep {
     this.#received = Buffer.concat([this.#received, bytes]);
-    return this.#peerId === undefined ? this.#readChallenge() : this.#readWelcome(this.#peerId);
+    return this.#session === undefined ? this.#readChallenge() : this.#readWelcome(this.#session);
   }
 
   #readChallenge(): HandshakeStep {
@@ -190,19 +208,27 @@ export class DiallerHandshake implements Handshake {
     if (!this.#party.hashes.equal(proof, computeProof('A', this.#party, session))) {
       return refuse('secret', Buffer.from([handshakeRefusals.secret.code]));
     }
-    this.#peerId = session.acceptorId;
+    const protocol = agreedProtocol(session);
+    if (protocol < this.#party.minProtocol) return refuseOutdated(protocol);
+    this.#session = session;
     this.#received = emptyBytes;
     const ownProof = computeProof('D', this.#party, session);
     return { kind: 'more', send: Buffer.concat([Buffer.from([statusOk]), ownProof]) };
   }
 
-  #readWelcome(peerId: Buffer): HandshakeStep {
+  #readWelcome(session: Session): HandshakeStep {
     const received = this.#received;
     const status = received[0];
     if (status !== undefined && status !== statusOk) return refusedByPeer(status);
     if (received.length < welcomeBytes) return needMore;
     if (received.length > welcomeBytes) return stranger;
-    return { kind: 'done', send: emptyBytes, peerId, token: readU48(received, 1) };
+    return {
+      kind: 'done',
+      send: emptyBytes,
+      peerId: session.acceptorId,
+      token: readU48(received, 1),
+      protocol: agreedProtocol(session),
+    };
   }
 }
 
@@ -272,10 +298,12 @@ export class AcceptorHandshake implements Handshake {
     if (!this.#party.hashes.equal(received.subarray(1), computeProof('D', this.#party, session))) {
       return refuse('secret', Buffer.from([handshakeRefusals.secret.code]));
     }
+    const protocol = agreedProtocol(session);
+    if (protocol < this.#party.minProtocol) return refuseOutdated(protocol);
     const welcome = Buffer.alloc(welcomeBytes);
     welcome[0] = statusOk;
     const token = this.#token();
     writeU48(welcome, token, 1);
-    return { kind: 'done', send: welcome, peerId: session.diallerId, token };
+    return { kind: 'done', send: welcome, peerId: session.diallerId, token, protocol };
   }
 }

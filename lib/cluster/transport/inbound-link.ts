@@ -12,9 +12,9 @@ import {
   minTrafficGapMs,
 } from './limits.ts';
 import {
-  type Frame,
   frameHeaderBytes,
   maxRequestKind,
+  type PeerMessage,
   pingKind,
   replyKinds,
 } from './peer-frames.ts';
@@ -101,17 +101,17 @@ export class InboundLink implements LinkOwner {
     this.#deps.onClosed(this);
   }
 
-  onFrame(frame: Frame): void {
-    const { kind, requestId } = frame;
-    const ageMs = Math.max(0, this.#nowMs() - frame.token);
+  onMessage(message: PeerMessage): void {
+    const { kind, requestId } = message;
+    const ageMs = Math.max(0, this.#nowMs() - message.token);
     if (kind === pingKind) this.#ok(requestId, emptyBytes);
     else if (kind > maxRequestKind) this.#link?.abort(`frame type ${kind} is not a request`);
     else if (ageMs > maxRequestAgeMs) this.#refuse(requestId, 'ERR stale request');
     else if (this.#isBusy()) this.#refuse(requestId, 'BUSY too many requests are being handled');
-    else this.#handle(frame, ageMs);
+    else this.#handle(message, ageMs);
   }
 
-  #handle({ kind, requestId, body, token }: Frame, ageMs: number): void {
+  #handle({ kind, requestId, body, token }: PeerMessage, ageMs: number): void {
     const handler = this.#deps.handlerOf(kind);
     if (handler === undefined) {
       this.#refuse(requestId, `ERR unknown request kind ${kind}`);

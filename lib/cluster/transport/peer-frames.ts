@@ -1,7 +1,12 @@
 /**
  * Framing of peer messages after the handshake. Both directions use the same format.
  *
- *   frame = u32 length of the rest | u8 kind | u32 request id | u48 token | body
+ *   frame = first | next*
+ *   first = u32 length of the rest | u8 kind | u32 request id          | u48 token | body
+ *   next  = u32 length of the rest | u8 kind | u32 (2^31 + request id) | body
+ *
+ * A frame holds the messages of one flush, which share a token. It has no total length, so each
+ * message is handled as soon as it arrives, and the size limit applies to each message separately.
  *
  * Kinds 1..200 are requests, and higher ones are reserved for the transport. A reply carries its
  * request's ID. The token in a reply is a reading of the responder's clock, and a request echoes
@@ -37,7 +42,12 @@ export const replyKinds = {
 export const pingKind = 203;
 
 const lengthBytes = 4;
-export const frameHeaderBytes = lengthBytes + 1 + 4 + 6;
+const messageHeaderBytes = lengthBytes + 1 + 4;
+/** Header size of a frame's first message. */
+export const frameHeaderBytes = messageHeaderBytes + 6;
+/** The top bit of the request ID marks a message that continues a frame. */
+const idAt = lengthBytes + 1;
+const continuesBit = 0x80;
 
 const pageBytes = 16 * 1024;
 /** Larger bodies are sent as separate buffers instead of being copied. */
@@ -48,32 +58,34 @@ const minBufferBytes = 256;
  */
 const longFrameBytes = 1024 * 1024;
 
-export interface Frame {
+export interface PeerMessage {
   readonly kind: number;
   readonly requestId: number;
   readonly token: number;
-  /** A view of the received chunk, or of a separate buffer if the frame spanned several chunks. */
+  /** A view of the received chunk, or of a separate buffer if the message spanned chunks. */
   readonly body: Buffer;
 }
 
 /** A framing error, after which the stream is unusable. */
-export type FramingError = 'a frame is too long' | 'a frame is too short';
+export type FramingError = 'a frame is too long' | 'a frame is too short' | 'a frame has no token';
 
-/** Reads frames from a byte stream with arbitrary chunk boundaries. */
+/** Reads messages from a byte stream with arbitrary chunk boundaries. */
 export class FrameReader {
   readonly #maxFrameBytes: number;
   #chunk = emptyBytes;
   #offset = 0;
-  /** The received part of an incomplete frame. It is copied because chunks are borrowed. */
+  /** The received part of an incomplete message. It is copied because chunks are borrowed. */
   #partial = emptyBytes;
   #partialBytes = 0;
+  /** The token of the current frame, or -1 before the first. */
+  #token = -1;
   #error: FramingError | undefined;
 
   constructor(maxFrameBytes: number) {
     this.#maxFrameBytes = maxFrameBytes;
   }
 
-  /** The framing error, if any. Once it is set, `next` returns no more frames. */
+  /** The framing error, if any. Once it is set, `next` returns no more messages. */
   get error(): FramingError | undefined {
     return this.#error;
   }
@@ -85,13 +97,13 @@ export class FrameReader {
     this.#offset = 0;
   }
 
-  /** Returns the next frame, or undefined if more bytes are needed or there was a framing error. */
-  next(): Frame | undefined {
+  /** Returns the next message, or undefined if more bytes are needed or after a framing error. */
+  next(): PeerMessage | undefined {
     if (this.#error !== undefined) return undefined;
     if (this.#partialBytes === 0) {
       const remaining = this.#chunk.length - this.#offset;
-      if (remaining >= frameHeaderBytes) {
-        const bytes = this.#frameBytes(this.#chunk, this.#offset);
+      if (remaining >= messageHeaderBytes) {
+        const bytes = this.#messageBytes(this.#chunk, this.#offset);
         if (bytes === undefined) return undefined;
         if (remaining >= bytes) return this.#take(bytes);
       } else if (remaining === 0) {
@@ -103,20 +115,20 @@ export class FrameReader {
     return this.#assemble();
   }
 
-  #take(bytes: number): Frame {
-    const frame = decode(this.#chunk, this.#offset, bytes);
+  #take(bytes: number): PeerMessage {
+    const message = this.#decode(this.#chunk, this.#offset, bytes);
     this.#offset += bytes;
-    return frame;
+    return message;
   }
 
-  #assemble(): Frame | undefined {
-    if (!this.#buffer(frameHeaderBytes)) return undefined;
-    const bytes = this.#frameBytes(this.#partial, 0);
+  #assemble(): PeerMessage | undefined {
+    if (!this.#buffer(messageHeaderBytes)) return undefined;
+    const bytes = this.#messageBytes(this.#partial, 0);
     if (bytes === undefined || !this.#buffer(bytes)) return undefined;
-    const frame = decode(this.#partial, 0, bytes);
+    const message = this.#decode(this.#partial, 0, bytes);
     this.#partial = emptyBytes;
     this.#partialBytes = 0;
-    return frame;
+    return message;
   }
 
   /** Copies from the chunk until `bytes` are buffered. Returns false if too few have arrived. */
@@ -141,26 +153,38 @@ export class FrameReader {
     this.#partial = grown;
   }
 
-  #frameBytes(bytes: Buffer, at: number): number | undefined {
+  #messageBytes(bytes: Buffer, at: number): number | undefined {
     const length = lengthBytes + readU32(bytes, at);
+    const continues = continuesFrame(bytes, at);
     if (length > this.#maxFrameBytes) this.#error = 'a frame is too long';
-    else if (length < frameHeaderBytes) this.#error = 'a frame is too short';
+    else if (length < headerBytes(continues)) this.#error = 'a frame is too short';
+    else if (continues && this.#token < 0) this.#error = 'a frame has no token';
     else return length;
     return undefined;
   }
+
+  #decode(bytes: Buffer, at: number, length: number): PeerMessage {
+    const continues = continuesFrame(bytes, at);
+    if (!continues) this.#token = readU48(bytes, at + messageHeaderBytes);
+    return {
+      kind: bytes[at + lengthBytes] as number,
+      requestId: readU32(bytes, at + idAt) & 0x7fff_ffff,
+      token: this.#token,
+      body: view(bytes, at + headerBytes(continues), at + length),
+    };
+  }
 }
 
-function decode(bytes: Buffer, at: number, frameBytes: number): Frame {
-  return {
-    kind: bytes[at + 4] as number,
-    requestId: readU32(bytes, at + 5),
-    token: readU48(bytes, at + 9),
-    body: view(bytes, at + frameHeaderBytes, at + frameBytes),
-  };
+function continuesFrame(bytes: Buffer, at: number): boolean {
+  return (bytes[at + idAt] as number) >= continuesBit;
+}
+
+function headerBytes(continues: boolean): number {
+  return continues ? messageHeaderBytes : frameHeaderBytes;
 }
 
 /**
- * Coalesces frames into as few buffers as possible. Short bodies are copied after their headers, so
+ * Encodes a frame in as few buffers as possible. Short bodies are copied after their headers, so
  * one tick's output is usually a single buffer. Buffers returned by `take` are never modified.
  */
 export class FrameWriter {
@@ -170,23 +194,39 @@ export class FrameWriter {
   /** The part being filled is `#page` from `#start` to `#end`. */
   #start = 0;
   #end = 0;
+  #isFrameOpen = false;
 
   /** Number of bytes written since the last `take`. */
   get bytes(): number {
     return this.#partsBytes + this.#end - this.#start;
   }
 
-  /** A long body is not copied, so the caller must not change it afterwards. */
+  /** True if the next message continues a frame. */
+  get isFrameOpen(): boolean {
+    return this.#isFrameOpen;
+  }
+
+  endFrame(): void {
+    this.#isFrameOpen = false;
+  }
+
+  /**
+   * Adds a message. A frame keeps its first token, which is the oldest, so no request appears younger
+   * than it is. A long body is not copied, so the caller must not change it afterwards.
+   */
   write(kind: number, requestId: number, token: number, body: Buffer): void {
     assert(token >= 0 && token <= maxU48, 'a token must fit in 48 bits');
     const copied = body.length <= maxCopiedBodyBytes;
-    const bytes = frameHeaderBytes + (copied ? body.length : 0);
+    const continues = this.#isFrameOpen;
+    this.#isFrameOpen = true;
+    const bytes = headerBytes(continues) + (copied ? body.length : 0);
     if (this.#end + bytes > this.#page.length) this.#newPage();
     const page = this.#page;
-    let at = writeU32(page, frameHeaderBytes - lengthBytes + body.length, this.#end);
+    let at = writeU32(page, headerBytes(continues) - lengthBytes + body.length, this.#end);
     page[at] = kind;
     at = writeU32(page, requestId, at + 1);
-    at = writeU48(page, token, at);
+    if (continues) page[this.#end + idAt] = (requestId >>> 24) | continuesBit;
+    else at = writeU48(page, token, at);
     if (copied) {
       copyInto(page, at, body);
       this.#end = at + body.length;
@@ -199,6 +239,7 @@ export class FrameWriter {
 
   /** Returns everything written, in order, and empties the writer. */
   take(): Buffer[] {
+    this.endFrame();
     this.#finishPart();
     const parts = this.#parts;
     this.#parts = [];

@@ -4,8 +4,8 @@
  *
  *   opening -> proving -> ready -> closed        opening, proving -> refused -> closed
  *
- * Invariant: no frame is read before the handshake completes. All frames sent in one tick go out in
- * a single write at the end of that tick.
+ * Invariant: no frame is read before the handshake completes. All messages sent in one tick go out
+ * in a single frame and write at the end of that tick.
  */
 
 import type { System, Timer } from '../../base/runtime/interfaces.ts';
@@ -16,10 +16,10 @@ import {
   keepaliveIntervalMs,
   refusalLingerMs,
 } from './limits.ts';
-import { type Frame, FrameReader, FrameWriter } from './peer-frames.ts';
+import { FrameReader, FrameWriter, type PeerMessage } from './peer-frames.ts';
 import type { PeerLogLimiter } from './peer-log-limiter.ts';
 import type { Socket, SocketEvents } from './sockets.ts';
-import type { PeerId } from './transport.ts';
+import type { PeerId, SentCounts } from './transport.ts';
 
 export interface LinkOwner {
   /** The dialled address as `host:port`, or undefined for an inbound link. */
@@ -28,7 +28,7 @@ export interface LinkOwner {
   onReady(): void;
   /** Called whenever bytes arrive after the handshake, before their frames are handled. */
   onReceived(): void;
-  onFrame(frame: Frame): void;
+  onMessage(message: PeerMessage): void;
   /** Called once when the link closes, unless the owner closed it. */
   onClosed(reason: string): void;
 }
@@ -42,6 +42,9 @@ export interface LinkContext {
   readonly silenceMs: number;
   /** Without a secret, only nodes on this machine are accepted as peers. */
   readonly hasSecret: boolean;
+  readonly sent: SentCounts;
+  /** Called when a handshake has completed, before the link's owner is notified. */
+  onNegotiated(peer: PeerId, protocol: number): void;
   /** Schedules the link's `flush` for the end of this tick. */
   scheduleFlush(link: PeerLink): void;
 }
@@ -61,6 +64,7 @@ export class PeerLink implements SocketEvents {
   #deadline: Timer | undefined;
   #keepaliveAtMs = 0;
   #silentMs = 0;
+  #protocol = 0;
 
   constructor(context: LinkContext, owner: LinkOwner, handshake: Handshake) {
     this.#context = context;
@@ -94,7 +98,12 @@ export class PeerLink implements SocketEvents {
   send(kind: number, requestId: number, token: number, body: Buffer): void {
     if (this.#state !== 'ready') return;
     if (this.#writer.bytes === 0) this.#context.scheduleFlush(this);
+    const { sent } = this.#context;
+    sent.messages += 1;
+    if (!this.#writer.isFrameOpen) sent.frames += 1;
     this.#writer.write(kind, requestId, token, body);
+    // Protocol 1 allows only one message per frame.
+    if (this.#protocol === 1) this.#writer.endFrame();
   }
 
   flush(): void {
@@ -158,6 +167,8 @@ export class PeerLink implements SocketEvents {
     this.#state = 'ready';
     this.peerId = step.peerId.toString('hex');
     this.token = step.token;
+    this.#protocol = step.protocol;
+    this.#context.onNegotiated(this.peerId, step.protocol);
     this.#keepaliveAtMs = this.#context.system.clock.monotonicMs();
     this.#context.logLimiter.clear(this.#host());
     this.#owner.onReady();
@@ -168,8 +179,8 @@ export class PeerLink implements SocketEvents {
     this.#owner.onReceived();
     const reader = this.#reader;
     reader.push(bytes);
-    for (let frame = reader.next(); frame !== undefined; frame = reader.next()) {
-      this.#owner.onFrame(frame);
+    for (let message = reader.next(); message !== undefined; message = reader.next()) {
+      this.#owner.onMessage(message);
       if (this.#state !== 'ready') return;
     }
     if (reader.error !== undefined) this.abort(reader.error);

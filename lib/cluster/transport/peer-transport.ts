@@ -28,12 +28,14 @@ import {
 import { maxRequestKind } from './peer-frames.ts';
 import { type LinkContext, PeerLink } from './peer-link.ts';
 import { PeerLogLimiter } from './peer-log-limiter.ts';
+import { advertiseProtocol, maxPeerProtocol, minPeerProtocol } from './peer-protocol.ts';
 import type { Listener, Socket, SocketEvents, Sockets } from './sockets.ts';
 import type {
   PartListener,
   PeerAddress,
   PeerId,
   PeerRequestHandler,
+  SentCounts,
   Transport,
 } from './transport.ts';
 
@@ -60,6 +62,7 @@ interface Peer {
 }
 
 export class PeerTransport implements Transport {
+  readonly sent: SentCounts = { frames: 0, messages: 0 };
   readonly #sockets: Sockets;
   readonly #system: System;
   readonly #options: PeerTransportOptions;
@@ -68,6 +71,7 @@ export class PeerTransport implements Transport {
   );
   readonly #diallers = new Map<string, Dialler>();
   readonly #peers = new Map<PeerId, Peer>();
+  readonly #protocols = new Map<PeerId, number>();
   /** Inbound links before and after authentication, oldest first. */
   readonly #unauthenticated = new Set<InboundLink>();
   readonly #inbound = new Set<InboundLink>();
@@ -101,6 +105,8 @@ export class PeerTransport implements Transport {
       maxFrameBytes: options.maxFrameBytes,
       silenceMs: Math.max(minLinkTimeoutMs, options.silenceMs ?? 0),
       hasSecret: options.secret !== '',
+      sent: this.sent,
+      onNegotiated: (peer, protocol) => void this.#protocols.set(peer, protocol),
       scheduleFlush: (link) => this.#markDirty(link),
     };
     this.#diallerDeps = {
@@ -217,8 +223,8 @@ export class PeerTransport implements Transport {
     return this.#peers.get(peer)?.dialler !== undefined;
   }
 
-  protocolOf(_peer: PeerId): number | undefined {
-    return 2;
+  protocolOf(peer: PeerId): number | undefined {
+    return this.#protocols.get(peer);
   }
 
   redial(peer: PeerId): void {
@@ -267,7 +273,15 @@ export class PeerTransport implements Transport {
     const { clusterName, secret } = this.#options;
     const { random, hashes } = this.#system;
     assert(this.#nodeId !== undefined, 'the transport must be started before links are created');
-    return { nodeId: this.#nodeId, clusterName, secret, nonce: random.bytes(nonceBytes), hashes };
+    const nonce = advertiseProtocol(random.bytes(nonceBytes), maxPeerProtocol);
+    return {
+      nodeId: this.#nodeId,
+      clusterName,
+      secret,
+      nonce,
+      minProtocol: minPeerProtocol,
+      hashes,
+    };
   }
 
   /**

@@ -127,7 +127,14 @@ export type PartListener = (body: Buffer) => void;
  */
 export type PeerRequestHandler = (request: PeerRequest) => MaybePromise<Buffer>;
 
+/** Totals over all links since startup. */
+export interface SentCounts {
+  frames: number;
+  messages: number;
+}
+
 export interface Transport {
+  readonly sent: Readonly<SentCounts>;
   /** The listening port, or 0 before `start`. */
   readonly port: number;
   /** Starts listening under the given 20-byte node ID. Register all handlers first. */

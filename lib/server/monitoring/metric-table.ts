@@ -259,6 +259,8 @@ export const metricGroups: readonly MetricGroup[] = [
         collect: ({ node }) =>
           node?.members.map(({ state, name, id }) => [Number(state !== 'down'), name, id]),
       },
+      counter('peer_frames_sent', 'Frames sent to peers.'),
+      counter('peer_messages_sent', 'Requests, replies and heartbeats sent to peers.'),
       counter('suspicions_refuted', 'Times this node refuted a suspicion that it was down.'),
       gauge('ring_version', 'Version of the newest layout known to this node.'),
       gauge(

@@ -5,6 +5,7 @@
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
+import type { Transport } from '../../cluster/transport/transport.ts';
 import type { InfoFields } from '../../commands/core/deps.ts';
 import type { SaveManager } from '../../commands/dump-files/saves.ts';
 import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
@@ -29,6 +30,7 @@ interface DynamoInfoDeps {
   readonly sweeper: Sweeper;
   readonly counts: OperationCounts;
   readonly topology: Topology;
+  readonly transport: Pick<Transport, 'sent'>;
   readonly coordination: Coordination;
   readonly readiness: Readiness;
 }
@@ -37,6 +39,8 @@ export function dynamoInfoFields(deps: DynamoInfoDeps, eventLoopDelayP99Ms: numb
   return [
     ['serving', deps.readiness.isServing ? 1 : 0],
     ...memberFields(deps),
+    ['peer_frames_sent', deps.transport.sent.frames],
+    ['peer_messages_sent', deps.transport.sent.messages],
     ...hintFields(deps),
     ...operationFields(deps),
     ...syncFields(deps),

@@ -221,6 +221,7 @@ export class GossipNode implements Transport {
   readonly harness: GossipHarness;
   readonly index: number;
   readonly id: PeerId;
+  readonly sent = { frames: 0, messages: 0 };
   readonly port = 16_379;
   gossip: Gossip | undefined;
   isPaused = false;

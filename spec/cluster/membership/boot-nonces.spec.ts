@@ -41,6 +41,7 @@ class Pair {
       isConnected: (peer) => this.joined && peer === other,
       sendHeartbeat: () => undefined,
       redial: () => undefined,
+      sent: { frames: 0, messages: 0 },
       protocolOf: () => 2,
       receiveCount: () => 0,
       inboundClosed: () => new Deferred(),

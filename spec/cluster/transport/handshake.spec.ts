@@ -9,6 +9,7 @@ import {
   type HandshakeRefused,
   type HandshakeStep,
 } from '../../../lib/cluster/transport/handshake.ts';
+import { advertiseProtocol } from '../../../lib/cluster/transport/peer-protocol.ts';
 import { silentLog } from '../../support/logs.ts';
 
 const { hashes, random } = createRealSystem(silentLog);
@@ -18,7 +19,15 @@ const firstToken = 1_234_567_890_123;
 
 function party(nodeId: Buffer, overrides: Partial<HandshakeParty> = {}): HandshakeParty {
   const nonce = random.bytes(16);
-  return { nodeId, clusterName: 'redynamo', secret: 'secret', nonce, hashes, ...overrides };
+  return {
+    nodeId,
+    clusterName: 'redynamo',
+    secret: 'secret',
+    nonce,
+    minProtocol: 1,
+    hashes,
+    ...overrides,
+  };
 }
 
 const dialler = (overrides: Partial<HandshakeParty> = {}) =>
@@ -63,7 +72,50 @@ function refusal(step: HandshakeStep): Pick<HandshakeRefused, 'by' | 'refusal'> 
   return step.kind === 'refused' ? { by: step.by, refusal: step.refusal } : step.kind;
 }
 
+function speaking(minProtocol: number, maxProtocol: number): Partial<HandshakeParty> {
+  const nonce = random.bytes(16);
+  return { minProtocol, nonce: maxProtocol === 1 ? nonce : advertiseProtocol(nonce, maxProtocol) };
+}
+
 describe('peer handshake', () => {
+  it('agrees on the highest common protocol, whichever side dials', () => {
+    for (const [min, max, protocol] of [
+      [1, 1, 1],
+      [1, 2, 2],
+      [2, 2, 2],
+      [2, 3, 2],
+    ] as const) {
+      const [ours, theirs] = [speaking(1, 2), speaking(min, max)];
+      for (const [near, far] of [
+        [ours, theirs],
+        [theirs, ours],
+      ]) {
+        const { dialled, accepted } = runHandshake(dialler(near), acceptor(far));
+        expect(dialled).to.include({ kind: 'done', protocol });
+        expect(accepted).to.include({ kind: 'done', protocol });
+      }
+    }
+  });
+
+  it('refuses a peer below the minimum protocol, whichever side dials', () => {
+    const outbound = runHandshake(dialler(speaking(2, 2)), acceptor(speaking(1, 1)));
+    const inbound = runHandshake(dialler(speaking(1, 1)), acceptor(speaking(2, 2)));
+    for (const step of [outbound.dialled, inbound.accepted]) {
+      expect(step).to.include({ by: 'us', refusal: 'outdated', theirs: '1' });
+    }
+    for (const step of [outbound.accepted, inbound.dialled]) {
+      expect(step).to.include({ by: 'peer', refusal: 'version' });
+    }
+  });
+
+  it('fails authentication if the advertised protocol is changed in transit', () => {
+    const near = dialler(speaking(1, 2));
+    const hello = near.opening();
+    hello[10] = 1;
+    const challenge = feed(acceptor(speaking(1, 2)), hello).sent;
+    expect(feed(near, challenge).step).to.include({ refusal: 'secret' });
+  });
+
   it('exchanges node IDs and the first token regardless of chunk boundaries', () => {
     for (const pieceBytes of [1, 2, 7, 50, 1000]) {
       const { dialled, accepted } = runHandshake(dialler(), acceptor(), pieceBytes);

@@ -1,10 +1,10 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import {
-  type Frame,
   FrameReader,
   FrameWriter,
   frameHeaderBytes,
+  type PeerMessage,
 } from '../../../lib/cluster/transport/peer-frames.ts';
 
 const mega = 1024 * 1024;
@@ -12,7 +12,7 @@ const mega = 1024 * 1024;
 const frames = fc.array(
   fc.record({
     kind: fc.integer({ min: 0, max: 255 }),
-    requestId: fc.integer({ min: 0, max: 2 ** 32 - 1 }),
+    requestId: fc.integer({ min: 0, max: 2 ** 31 - 1 }),
     token: fc.integer({ min: 0, max: 2 ** 48 - 1 }),
     body: fc
       .oneof(
@@ -25,19 +25,19 @@ const frames = fc.array(
   { maxLength: 30 },
 );
 
-function bytesOf(list: readonly Frame[]): Buffer {
+function bytesOf(list: readonly PeerMessage[]): Buffer {
   const writer = new FrameWriter();
   for (const { kind, requestId, token, body } of list) writer.write(kind, requestId, token, body);
   return Buffer.concat(writer.take());
 }
 
-function copyOf(frame: Frame): Frame {
+function copyOf(frame: PeerMessage): PeerMessage {
   return { ...frame, body: Buffer.from(frame.body) };
 }
 
 /** Overwrites each chunk after it is read, as a socket with a shared buffer would. */
-function readAll(reader: FrameReader, chunks: readonly Buffer[]): Frame[] {
-  const read: Frame[] = [];
+function readAll(reader: FrameReader, chunks: readonly Buffer[]): PeerMessage[] {
+  const read: PeerMessage[] = [];
   for (const chunk of chunks) {
     const borrowed = Buffer.from(chunk);
     reader.push(borrowed);
@@ -45,6 +45,7 @@ function readAll(reader: FrameReader, chunks: readonly Buffer[]): Frame[] {
       read.push(copyOf(frame));
     }
     borrowed.fill(0xdd);
+    if (reader.error !== undefined) break;
   }
   return read;
 }
@@ -71,9 +72,13 @@ const splits = fc.array(
 describe('peer frames', () => {
   it('round-trips frames regardless of chunk boundaries', () => {
     fc.assert(
-      fc.property(frames, splits, (list, lengths) => {
+      fc.property(fc.array(frames, { maxLength: 3 }), splits, (lists, lengths) => {
+        const bytes = Buffer.concat(lists.map(bytesOf));
+        const expected = lists.flatMap((list) =>
+          list.map((message) => ({ ...message, token: list[0]?.token })),
+        );
         const reader = new FrameReader(mega);
-        expect(readAll(reader, split(bytesOf(list), lengths))).to.deep.equal(list);
+        expect(readAll(reader, split(bytes, lengths))).to.deep.equal(expected);
         expect(reader.error).to.equal(undefined);
       }),
       { numRuns: 200 },
@@ -87,7 +92,7 @@ describe('peer frames', () => {
     expect(writer.take()).to.have.length(1);
     writer.write(7, 1, 0, long);
     writer.write(7, 2, 0, Buffer.from('short'));
-    const bytes = 2 * frameHeaderBytes + long.length + 5;
+    const bytes = frameHeaderBytes + long.length + 9 + 5;
     expect(writer.bytes).to.equal(bytes);
     const parts = writer.take();
     expect(parts).to.have.length(3);
@@ -119,6 +124,15 @@ describe('peer frames', () => {
     whole.writeUInt32BE(10, 0);
     expect(readAll(reader, split(whole, [5]))).to.deep.equal([]);
     expect(reader.error).to.equal('a frame is too short');
+  });
+
+  it('rejects a stream that starts in the middle of a frame', () => {
+    const message = { kind: 1, requestId: 2, token: 3, body: Buffer.alloc(0) };
+    const reader = new FrameReader(mega);
+    expect(readAll(reader, [bytesOf([message, message]).subarray(frameHeaderBytes)])).to.deep.equal(
+      [],
+    );
+    expect(reader.error).to.equal('a frame has no token');
   });
 
   it('allocates memory for the bytes received, not for the declared length', () => {

@@ -401,6 +401,7 @@ function createTransport(harness: ReplicationHarness, node: ReplicationTestNode)
     isConnected: (peer) => !isUnreachable(peer),
     sendHeartbeat: () => undefined,
     redial: () => undefined,
+    sent: { frames: 0, messages: 0 },
     protocolOf: () => 2,
     receiveCount: () => 0,
     inboundClosed: () => new Deferred(),
