@@ -7,14 +7,16 @@
  * added, and by a single oversized collection, which would otherwise be reloaded for every command.
  */
 import { LinkedMap } from '../../../base/linked-map.ts';
+import { type HashedKey, KeyTable } from '../../records/key-table.ts';
 import type { RecordKey } from '../../records/record-key.ts';
 import type { Collection } from './collection.ts';
 
-export interface CachedCollection {
-  readonly id: string;
+export interface CachedCollection extends HashedKey {
   collection: Collection;
   bytes: number;
   wasUsed: boolean;
+  /** True if the collection was a summary when it last joined an eviction queue. */
+  wasSummary: boolean;
 }
 
 /** Approximate memory overhead of a collection, excluding its elements. */
@@ -33,8 +35,7 @@ export class CollectionCache {
   readonly #maxBytes: number;
   /** A collection is oversized if it does not fit beside the summaries. */
   readonly #maxRegularBytes: number;
-  /** All entries, by key ID. */
-  readonly #entries = new Map<string, CachedCollection>();
+  readonly #table = new KeyTable<CachedCollection>();
   /** Eviction queue of unpinned collections, oldest first. */
   readonly #evictable = new LinkedMap<string, CachedCollection>();
   /** Eviction queue of unpinned summaries, oldest first. */
@@ -55,18 +56,26 @@ export class CollectionCache {
   }
 
   get count(): number {
-    return this.#entries.size;
+    return this.#table.entries.length;
   }
 
-  get(id: string): CachedCollection | undefined {
-    return this.#entries.get(id);
+  get(key: HashedKey): CachedCollection | undefined {
+    return this.#table.get(key);
   }
 
   /** Adds or replaces a key's collection, evicting others if necessary. */
-  put(id: string, collection: Collection): void {
-    this.drop(id);
-    const entry: CachedCollection = { id, collection, bytes: 0, wasUsed: true };
-    this.#entries.set(id, entry);
+  put(key: HashedKey, collection: Collection): void {
+    const { id, hash32 } = key;
+    this.drop(key);
+    const entry: CachedCollection = {
+      id,
+      hash32,
+      collection,
+      bytes: 0,
+      wasUsed: true,
+      wasSummary: false,
+    };
+    this.#table.add(entry);
     this.updateSize(entry);
     this.#evict(true);
     this.#enqueue(id, entry);
@@ -78,31 +87,30 @@ export class CollectionCache {
     this.#bytes += bytes - entry.bytes;
     entry.bytes = bytes;
     // Deleting a key turns its summary into an empty collection, which can grow again.
-    const wasSummary = this.#summaries.size > 0 && this.#summaries.has(entry.id);
-    if (wasSummary && entry.collection.summary === undefined) this.#enqueue(entry.id, entry);
+    if (entry.wasSummary && entry.collection.summary === undefined) this.#enqueue(entry.id, entry);
     const threshold = Math.max(this.#maxRegularBytes, this.#oversized?.bytes ?? 0);
     if (bytes > threshold) this.#oversized = entry;
     else if (entry === this.#oversized && bytes <= this.#maxRegularBytes) this.#findOversized();
   }
 
-  drop(id: string): void {
-    const entry = this.#entries.get(id);
+  drop(key: HashedKey): void {
+    const entry = this.#table.get(key);
     if (entry === undefined) return;
-    this.#entries.delete(id);
-    this.#dequeue(id);
+    this.#table.delete(key);
+    this.#dequeue(key.id);
     this.#bytes -= entry.bytes;
     if (entry === this.#oversized) this.#findOversized();
   }
 
   #findOversized(): void {
     this.#oversized = undefined;
-    for (const other of this.#entries.values()) {
+    for (const other of this.#table.entries) {
       if (other.bytes > (this.#oversized?.bytes ?? this.#maxRegularBytes)) this.#oversized = other;
     }
   }
 
   clear(): void {
-    this.#entries.clear();
+    this.#table.clear();
     this.#evictable.clear();
     this.#summaries.clear();
     this.#bytes = 0;
@@ -116,12 +124,13 @@ export class CollectionCache {
       this.#dequeue(id);
     }
     return () => {
-      for (const { id } of metas) {
+      for (const key of metas) {
+        const { id } = key;
         const others = (this.#pinCounts.get(id) ?? 0) - 1;
         if (others > 0) this.#pinCounts.set(id, others);
         else {
           this.#pinCounts.delete(id);
-          const entry = this.#entries.get(id);
+          const entry = this.#table.get(key);
           if (entry !== undefined) this.#enqueue(id, entry);
         }
       }
@@ -134,9 +143,9 @@ export class CollectionCache {
   }
 
   /** If the cache is over budget, summarizes a collection that only the caller has pinned. */
-  shrinkPinned(id: string): void {
-    const entry = this.#entries.get(id);
-    if (entry !== undefined && this.#isFull() && this.#pinCounts.get(id) === 1)
+  shrinkPinned(key: HashedKey): void {
+    const entry = this.#table.get(key);
+    if (entry !== undefined && this.#isFull() && this.#pinCounts.get(key.id) === 1)
       this.#summarize(entry);
   }
 
@@ -174,7 +183,7 @@ export class CollectionCache {
     const { wasUsed } = entry;
     entry.wasUsed = false;
     if (wasUsed || this.#summarize(entry)) this.#enqueue(id, entry);
-    else this.drop(id);
+    else this.drop(entry);
     return !wasUsed;
   }
 
@@ -193,6 +202,7 @@ export class CollectionCache {
   #enqueue(id: string, entry: CachedCollection): void {
     if (this.#pinCounts.has(id)) return;
     const isSummary = entry.collection.summary !== undefined;
+    entry.wasSummary = isSummary;
     (isSummary ? this.#evictable : this.#summaries).delete(id);
     (isSummary ? this.#summaries : this.#evictable).set(id, entry);
   }

@@ -65,14 +65,14 @@ export class CollectionManager {
   }
 
   /** How many elements of a key are in memory. */
-  countOf({ id }: RecordKey): number {
-    const collection = this.#cache.get(id)?.collection;
+  countOf(meta: RecordKey): number {
+    const collection = this.#cache.get(meta)?.collection;
     return collection === undefined || collection.summary !== undefined ? 0 : collection.size;
   }
 
   /** Returns the corrupt rows found while loading the collection, or none if it is not cached. */
-  corruptRowsOf({ id }: RecordKey): readonly RecordKey[] {
-    return this.#cache.get(id)?.collection.corruptRows ?? [];
+  corruptRowsOf(meta: RecordKey): readonly RecordKey[] {
+    return this.#cache.get(meta)?.collection.corruptRows ?? [];
   }
 
   isLoading({ id }: RecordKey): boolean {
@@ -118,7 +118,7 @@ export class CollectionManager {
     const collection = createEmptyCollection(meta, row, flushTimestamp);
     // A string may hide concurrently written elements. Skip caching in that case so that they can
     // be loaded later.
-    if (!mayHoldElements) this.#cache.put(meta.id, collection);
+    if (!mayHoldElements) this.#cache.put(meta, collection);
     return collection;
   }
 
@@ -189,13 +189,13 @@ export class CollectionManager {
 
   /** The cost of the last load of a key. Large rows count as several. */
   #costInRows(meta: RecordKey): number {
-    const bytes = this.#abandoned.get(meta.id) ?? this.#cache.get(meta.id)?.bytes ?? 0;
+    const bytes = this.#abandoned.get(meta.id) ?? this.#cache.get(meta)?.bytes ?? 0;
     return Math.max(this.countOf(meta), Math.floor(bytes / rowCostBytes));
   }
 
   /** See `CollectionCache.shrinkPinned`. */
-  shrinkPinned({ id }: RecordKey): void {
-    this.#cache.shrinkPinned(id);
+  shrinkPinned(meta: RecordKey): void {
+    this.#cache.shrinkPinned(meta);
   }
 
   /** Protects these collections from eviction until the returned function is called. */
@@ -210,8 +210,9 @@ export class CollectionManager {
   elementChanged(recordKey: RecordKey, row: Buffer | undefined, previous?: Buffer): void {
     const meta = parentRecordKey(recordKey);
     const metaKeyBytes = meta.storageKey.length;
-    this.#loaders.get(meta.id)?.elementChanged(recordKey, row, previous);
-    const entry = this.#cache.get(meta.id);
+    if (this.#loaders.size > 0)
+      this.#loaders.get(meta.id)?.elementChanged(recordKey, row, previous);
+    const entry = this.#cache.get(meta);
     if (entry === undefined) return;
     const { collection } = entry;
     if (isChunkKey(recordKey.storageKey, metaKeyBytes)) {
@@ -237,24 +238,25 @@ export class CollectionManager {
 
   /** Growth is checked against the budget here, because no transaction is half applied. */
   elementCommitted(recordKey: RecordKey): void {
-    const collection = this.#cache.get(parentRecordKey(recordKey).id)?.collection;
+    const collection = this.#cache.get(parentRecordKey(recordKey))?.collection;
     // Drop the reference, because the key would pin a pooled buffer shared with many others.
     if (collection?.lastUncommitted === recordKey) collection.lastUncommitted = undefined;
     this.#cache.trim();
   }
 
   /** Applies a new row for a key that is or was a collection. */
-  metaChanged({ id, db }: RecordKey, row: Buffer | undefined): void {
+  metaChanged(meta: RecordKey, row: Buffer | undefined): void {
+    const { id, db } = meta;
     this.#loaders.get(id)?.metaChanged(row);
     if (row === undefined || storedCollectionKind(row) === 0) this.#abandoned.delete(id);
-    const entry = this.#cache.get(id);
+    const entry = this.#cache.get(meta);
     if (entry === undefined) return;
     const { collection } = entry;
     const next =
       row === undefined
         ? collection.afterFlush(this.#options.flushed().of(db), true)
         : collection.applyMetaRow(row) && collection;
-    if (!next) this.#cache.drop(id);
+    if (!next) this.#cache.drop(meta);
     else {
       entry.collection = next;
       this.#cache.updateSize(entry);
@@ -264,7 +266,7 @@ export class CollectionManager {
   /** Evicts a collection after a write that was already applied in memory has been rejected. */
   invalidate(recordKey: RecordKey): void {
     this.invalidateLoad(recordKey);
-    this.#cache.drop(topLevelKeyId(recordKey));
+    this.#cache.drop(recordKey.isElement ? parentRecordKey(recordKey) : recordKey);
   }
 
   /**
@@ -288,10 +290,10 @@ export class CollectionManager {
    * Returns the key's cache entry after applying any new flush, or undefined if it is absent or
    * stale.
    */
-  #validEntry({ id, db }: RecordKey): CachedCollection | undefined {
-    const entry = this.#cache.get(id);
+  #validEntry(meta: RecordKey): CachedCollection | undefined {
+    const entry = this.#cache.get(meta);
     if (entry === undefined || entry.collection.isStale) return undefined;
-    const flushTimestamp = this.#options.flushed().of(db);
+    const flushTimestamp = this.#options.flushed().of(meta.db);
     if (entry.collection.flushTimestamp === flushTimestamp) return entry;
     const emptied = entry.collection.afterFlush(flushTimestamp);
     if (emptied === undefined) return undefined;
@@ -311,8 +313,8 @@ export class CollectionManager {
         this.#recordAbandoned(id, loader.abandonedAtBytes);
         if (read !== undefined) {
           // Readers must still wait for the commit of an element that was added to the summary.
-          read.lastUncommitted = this.#cache.get(id)?.collection.lastUncommitted;
-          this.#cache.put(id, read);
+          read.lastUncommitted = this.#cache.get(meta)?.collection.lastUncommitted;
+          this.#cache.put(meta, read);
         }
         loader.done.resolve();
       },
