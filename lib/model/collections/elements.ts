@@ -38,6 +38,8 @@ const hashSpace = 2 ** 32;
  */
 export const maxTrackedChanges = 5000;
 
+const noWatchers: readonly Set<string>[] = [];
+
 export class Elements {
   readonly #seed: number;
   #maxMapSize: number;
@@ -45,14 +47,13 @@ export class Elements {
   #isInSlabs = false;
   #peakSize = 0;
   #nextSerial = 0;
-  #indexByOrder: { [order in ElementOrder]?: RankIndex } = {};
-  /** The same indexes as an array, for updates that touch all of them. */
-  #indexes: readonly RankIndex[] = [];
+  #nameIndex: RankIndex | undefined;
+  #valueIndex: RankIndex | undefined;
   /** Caches the last lookup, because most updates directly follow a lookup of the same name. */
   #lastName: string | undefined;
   #lastItem: unknown;
   /** Sets that collect the names of changed elements; see `watch`. */
-  #watchers: readonly Set<string>[] = [];
+  #watchers: readonly Set<string>[] = noWatchers;
 
   /** `seed` is the secret seed for hashing element names. */
   constructor(seed = 0, maxMapSize = defaultMaxMapSize) {
@@ -67,7 +68,8 @@ export class Elements {
   /** Approximate memory usage in bytes. */
   get bytes(): number {
     const orderBytes = this.#isInSlabs ? 0 : orderBaseBytes + this.size * orderItemBytes;
-    return this.#store.bytes + this.#indexes.length * orderBytes;
+    const indexes = (this.#nameIndex ? 1 : 0) + (this.#valueIndex ? 1 : 0);
+    return this.#store.bytes + indexes * orderBytes;
   }
 
   has(name: string): boolean {
@@ -86,10 +88,12 @@ export class Elements {
       this.add(name, value);
       return undefined;
     }
+    // Do not retain a second copy of the name.
+    this.#lastName = undefined;
     const before = store.valueOf(item);
     if (before === value) return before;
     if (this.#watchers.length > 0) this.#recordChange(name);
-    const byValue = this.#indexByOrder.value;
+    const byValue = this.#valueIndex;
     byValue?.remove(item, { name, value: before, hash: 0 });
     store.update(item, value);
     byValue?.add(item, { name, value, hash: 0 });
@@ -105,10 +109,11 @@ export class Elements {
     if (name.length > maxHashedChars)
       this.#maxMapSize = Math.min(this.#maxMapSize, maxMapSizeWithLongNames);
     if (!this.#isInSlabs && this.size >= this.#maxMapSize) this.#rebuildStore(true);
-    const element = { name, value, hash: hashElementName(name, this.#seed), serial };
+    const element = { name, value, hash: hashElementName(name, this.#seed) | 0, serial };
     const item = this.#store.add(element);
     this.#lastName = undefined;
-    for (const order of this.#indexes) order.add(item, element);
+    this.#nameIndex?.add(item, element);
+    this.#valueIndex?.add(item, element);
   }
 
   /** Removes an element and returns its value, or undefined if it did not exist. */
@@ -130,7 +135,8 @@ export class Elements {
     if (this.#watchers.length > 0) this.#recordChange(name);
     const element = store.read(item);
     this.#peakSize = Math.max(this.#peakSize, store.size);
-    for (const order of this.#indexes) order.remove(item, element);
+    this.#nameIndex?.remove(item, element);
+    this.#valueIndex?.remove(item, element);
     store.remove(item);
     this.#lastName = undefined;
     // Rebuild a sparse store: random sampling slows down, and its memory is only freed by replacing
@@ -184,8 +190,12 @@ export class Elements {
     return { next: next < hashSpace ? next : 0, page };
   }
 
+  #indexFor(order: ElementOrder): RankIndex | undefined {
+    return order === 'name' ? this.#nameIndex : this.#valueIndex;
+  }
+
   hasIndex(order: ElementOrder): boolean {
-    return this.#indexByOrder[order] !== undefined;
+    return this.#indexFor(order) !== undefined;
   }
 
   /**
@@ -193,10 +203,10 @@ export class Elements {
    * next modification.
    */
   ranked(order: ElementOrder): RankIndex {
-    const existing = this.#indexByOrder[order];
+    const existing = this.#indexFor(order);
     if (existing !== undefined) return existing;
     for (const _ of this.buildIndex(order));
-    return this.#indexByOrder[order] as RankIndex;
+    return this.#indexFor(order) as RankIndex;
   }
 
   /**
@@ -204,8 +214,9 @@ export class Elements {
    * finishes.
    */
   *buildIndex(order: ElementOrder): Generator<void> {
-    this.#indexByOrder[order] = yield* RankIndex.build(this.#store.ordering(order), this.#store);
-    this.#indexes = Object.values(this.#indexByOrder);
+    const index = yield* RankIndex.build(this.#store.ordering(order), this.#store);
+    if (order === 'name') this.#nameIndex = index;
+    else this.#valueIndex = index;
   }
 
   /**
@@ -229,8 +240,8 @@ export class Elements {
     for (const { name, value, hash } of elements) {
       this.#store.add({ name, value, hash, serial: this.#nextSerial++ });
     }
-    this.#indexByOrder = {};
-    this.#indexes = [];
+    this.#nameIndex = undefined;
+    this.#valueIndex = undefined;
     this.#lastName = undefined;
   }
 }

@@ -100,7 +100,7 @@ export class MapStore implements ElementStore<MutableElement> {
   }
 
   inHashRange(from: number, to: number): readonly Element[] {
-    return [...this].filter(({ hash }) => hash >= from && hash < to);
+    return [...this].filter(({ hash }) => hash >>> 0 >= from && hash >>> 0 < to);
   }
 
   sample(count: number, randomBelow: (limit: number) => number): readonly Element[] {

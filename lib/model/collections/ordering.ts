@@ -13,7 +13,7 @@
 export interface Element {
   readonly name: string;
   readonly value: string;
-  /** A 32-bit hash of the name. */
+  /** A 32-bit hash of the name. It is signed, so that V8 stores it without a heap allocation. */
   readonly hash: number;
   /** Insertion sequence number. Absent if the store tracks iteration order by other means. */
   readonly serial?: number;

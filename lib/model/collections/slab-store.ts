@@ -98,7 +98,7 @@ export class SlabStore implements ElementStore<number> {
     }
     const address = this.#slabs.put(id, element);
     this.#addresses[id] = address;
-    this.#indexOf(element.hash).insert(element.hash, address);
+    this.#indexOf(element.hash).insert(element.hash >>> 0, address);
     this.#slabs.compact();
     this.#cacheLast(id, element);
     return id;
@@ -109,7 +109,7 @@ export class SlabStore implements ElementStore<number> {
     const address = this.#addresses[id] as number;
     if (this.#slabs.replaceValue(address, value)) return;
     const element = { ...this.#slabs.read(address), value };
-    this.#move(id, element.hash, address, this.#slabs.put(id, element));
+    this.#move(id, element.hash >>> 0, address, this.#slabs.put(id, element));
     this.#slabs.free(address);
     this.#slabs.compact();
   }

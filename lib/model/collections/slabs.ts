@@ -77,7 +77,7 @@ export class SlabAllocator {
     return {
       name: readLatin1(bytes, start, valueStart),
       value: readLatin1(bytes, valueStart, valueStart + (words[word + 3] as number)),
-      hash: words[word + 1] as number,
+      hash: (words[word + 1] as number) | 0,
     };
   }
 

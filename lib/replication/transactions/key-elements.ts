@@ -53,6 +53,7 @@ import {
 } from '../../storage/replica/collections/summary.ts';
 import {
   advanceWatermark,
+  noWatermark,
   type PurgeWatermark,
 } from '../../storage/replica/collections/watermark.ts';
 import type { StagedRecord } from '../../storage/replica/staged-record.ts';
@@ -401,9 +402,10 @@ export class KeyElements {
     const collection = this.#collection();
     const { recordKey } = staged;
     const { seen, watermark } = collection;
-    collection.seen = joinVectors(seen, record.vv);
-    if (overwriteDot !== undefined) {
-      const isRemoved = record.siblings.length === 0;
+    collection.markSeen(record.vv);
+    const isRemoved = record.siblings.length === 0;
+    // There is nothing to purge before the first removal, so tracking starts there.
+    if (overwriteDot !== undefined && (isRemoved || watermark !== noWatermark)) {
       const { dots } = staged;
       collection.watermark = advanceWatermark(
         watermark,

@@ -15,6 +15,7 @@ import {
   peekWinner,
 } from '../../../model/causal/record-codec.ts';
 import {
+  type Actor,
   compareVersions,
   coversDot,
   type Dot,
@@ -30,24 +31,34 @@ import { visibleElementValue, winningElementSibling } from '../../records/elemen
 import { activeSnapshotsInRow } from '../../records/meta-row.ts';
 import type { RecordKey } from '../../records/record-key.ts';
 import { readRecord, recordStart, versionVectorIn } from '../../records/stored-record.ts';
-import { BaseSnapshotLoader } from './snapshot-loader.ts';
+import { BaseSnapshotLoader, mergeElements } from './snapshot-loader.ts';
 import { type CollectionSummary, summarize, summaryBytes } from './summary.ts';
 import { noWatermark, type PurgeWatermark } from './watermark.ts';
+
+/** The elements of one kind, in a linked list that rarely has a second item. */
+interface KindElements {
+  readonly kind: number;
+  readonly elements: Elements;
+  readonly next: KindElements | undefined;
+}
 
 /** The state to restore if a transaction rolls back. */
 export interface CollectionState {
   readonly seen: VersionVector;
   readonly cleared: VersionVector;
-  readonly kinds: ReadonlyMap<number, Elements>;
+  readonly kinds: KindElements | undefined;
   readonly snapshots: VersionVector;
   readonly summary: CollectionSummary | undefined;
 }
 
 export class Collection {
   /**
-   * Version vector of all element writes that this replica has seen, including those since deleted.
+   * Together these make up `seen`. The latest writer's entry is updated in place, because a new
+   * vector per write would live long enough to be promoted to the old generation.
    */
-  seen: VersionVector = emptyVersionVector;
+  #earlierSeen: VersionVector;
+  #latestActor: Actor = 0;
+  #latestTimestamp: Timestamp = 0;
   /**
    * The most recently changed element, until it commits. Commits are ordered, so waiting for it
    * covers all earlier changes.
@@ -72,7 +83,7 @@ export class Collection {
    * Live elements by kind code. There are several kinds only if the sides of a network partition
    * wrote different types.
    */
-  #kinds = new Map<number, Elements>();
+  #kinds: KindElements | undefined;
   /** Dots of the base snapshots on which later element writes build (base-snapshots.ts). */
   #snapshots: VersionVector;
   /** Holds the elements of the base snapshots while the collection is loading. */
@@ -91,30 +102,59 @@ export class Collection {
     this.#seed = seed;
     this.#cleared = cleared;
     this.#snapshots = snapshots;
-    this.seen = snapshots;
+    this.#earlierSeen = snapshots;
+  }
+
+  /**
+   * Version vector of all element writes that this replica has seen, including those since deleted.
+   */
+  get seen(): VersionVector {
+    if (this.#latestTimestamp === 0) return this.#earlierSeen;
+    const latest = [{ actor: this.#latestActor, timestamp: this.#latestTimestamp }];
+    return this.#earlierSeen.length === 0 ? latest : joinVectors(this.#earlierSeen, latest);
+  }
+
+  set seen(vv: VersionVector) {
+    this.#earlierSeen = vv;
+    this.#latestTimestamp = 0;
+  }
+
+  /** Joins `vv` into `seen`. */
+  markSeen(vv: VersionVector): void {
+    for (const dot of vv) {
+      if (dot.actor === this.#latestActor) {
+        this.#latestTimestamp = Math.max(this.#latestTimestamp, dot.timestamp);
+      } else if (!coversDot(this.#earlierSeen, dot)) {
+        this.#earlierSeen = this.seen;
+        this.#latestActor = dot.actor;
+        this.#latestTimestamp = dot.timestamp;
+      }
+    }
   }
 
   get bytes(): number {
     if (this.summary !== undefined) return summaryBytes(this.summary);
     let bytes = this.#snapshotLoader?.bytes ?? 0;
-    for (const elements of this.#kinds.values()) bytes += elements.bytes;
+    for (let item = this.#kinds; item !== undefined; item = item.next) bytes += item.elements.bytes;
     return bytes;
   }
 
   get size(): number {
     let size = this.summary?.size ?? 0;
-    for (const elements of this.#kinds.values()) size += elements.size;
+    for (let item = this.#kinds; item !== undefined; item = item.next) size += item.elements.size;
     return size;
   }
 
   /** The code of any kind that has elements, or 0 if the collection is empty. */
   get anyKind(): number {
-    for (const [kind, { size }] of this.#kinds) if (size > 0) return kind;
-    return this.summary?.kind ?? 0;
+    let kind = this.summary?.kind ?? 0;
+    for (let item = this.#kinds; item !== undefined; item = item.next)
+      if (item.elements.size > 0) kind = item.kind;
+    return kind;
   }
 
   sizeOf(kind: number): number {
-    return this.summary?.kind === kind ? this.summary.size : (this.#kinds.get(kind)?.size ?? 0);
+    return this.summary?.kind === kind ? this.summary.size : (this.#find(kind)?.size ?? 0);
   }
 
   /**
@@ -144,13 +184,19 @@ export class Collection {
 
   /** Returns the elements with the given kind code (storage/engine/element-keys.ts). */
   of(kind: number): Elements {
-    let elements = this.#kinds.get(kind);
+    let elements = this.#find(kind);
     if (elements === undefined) {
       assert(this.summary === undefined, 'evicted elements are reloaded before they are used');
       elements = new Elements(this.#seed);
-      this.#kinds.set(kind, elements);
+      this.#kinds = { kind, elements, next: this.#kinds };
     }
     return elements;
+  }
+
+  #find(kind: number): Elements | undefined {
+    let item = this.#kinds;
+    while (item !== undefined && item.kind !== kind) item = item.next;
+    return item?.elements;
   }
 
   /** The version vector of the key. */
@@ -174,9 +220,9 @@ export class Collection {
 
   /** Populates an empty collection with the elements of a base snapshot. */
   installSnapshot(kind: number, elements: Elements, snapshot: Dot): void {
-    this.#kinds = new Map([[kind, elements]]);
+    this.#kinds = { kind, elements, next: undefined };
     this.#snapshots = [snapshot];
-    this.seen = joinVectors(this.seen, this.#snapshots);
+    this.markSeen(this.#snapshots);
   }
 
   /** Like `applyRow`, for the initial load, when no earlier row of the element has been applied. */
@@ -187,7 +233,7 @@ export class Collection {
       const record = withoutFlushed(readRecord(row), this.flushTimestamp);
       const visible = winningElementSibling(this.#cleared, record.siblings);
       if (this.#snapshotLoader.applyRow(name, kind, record.vv, visible)) {
-        this.seen = joinVectors(this.seen, record.vv);
+        this.markSeen(record.vv);
         return;
       }
     }
@@ -222,7 +268,7 @@ export class Collection {
     const name = nameIn(storageKey, metaKeyBytes);
     const kind = storageKey[metaKeyBytes] as number;
     const value = row && this.#valueIn(row);
-    if (value === undefined) this.#kinds.get(kind)?.delete(name);
+    if (value === undefined) this.#find(kind)?.delete(name);
     else {
       this.of(kind).set(name, value);
       this.maintainIndex(kind);
@@ -234,9 +280,10 @@ export class Collection {
    * that no command has to sort a million elements on demand.
    */
   maintainIndex(kind: number): void {
-    const elements = this.#kinds.get(kind);
+    const elements = this.#find(kind);
+    if (elements?.size !== eagerIndexSize) return;
     const order = sortOrderByKind.get(kind);
-    if (elements?.size === eagerIndexSize && order !== undefined) elements.ranked(order);
+    if (order !== undefined) elements.ranked(order);
   }
 
   /** Returns the element's visible value, or undefined if it has none. */
@@ -249,7 +296,7 @@ export class Collection {
     );
     // Avoid a full decode in the common case, since decoding dominates the load time.
     if (siblings > 1 || this.flushTimestamp !== 0) return this.#decodedValueIn(row);
-    this.seen = joinVectors(this.seen, decodeVersionVector(row, start));
+    this.markSeen(decodeVersionVector(row, start));
     if (siblings === 0 || kind !== siblingKind.value) return undefined;
     if (coversDot(this.#cleared, { actor: dotActor, timestamp: dotTimestamp })) return undefined;
     return readLatin1(row, valueStart, valueEnd);
@@ -257,7 +304,7 @@ export class Collection {
 
   #decodedValueIn(row: Buffer): string | undefined {
     const record = withoutFlushed(readRecord(row), this.flushTimestamp);
-    this.seen = joinVectors(this.seen, record.vv);
+    this.markSeen(record.vv);
     return visibleElementValue(this.#cleared, record);
   }
 
@@ -266,9 +313,14 @@ export class Collection {
    * The collection must not change between steps.
    */
   *finishLoad(): Generator<void> {
-    if (this.#snapshotLoader !== undefined) yield* this.#snapshotLoader.finish(this.#kinds);
+    for (const { kind, elements } of this.#snapshotLoader?.snapshots ?? []) {
+      const earlier = this.#find(kind);
+      if (earlier === undefined) this.#kinds = { kind, elements, next: this.#kinds };
+      else yield* mergeElements(earlier, elements);
+    }
     this.#snapshotLoader = undefined;
-    for (const [kind, elements] of this.#kinds) {
+    for (let item = this.#kinds; item !== undefined; item = item.next) {
+      const { kind, elements } = item;
       const order = sortOrderByKind.get(kind);
       if (order !== undefined && elements.size >= eagerIndexSize) yield* elements.buildIndex(order);
     }
@@ -296,7 +348,7 @@ export class Collection {
     }
     if (clears && misses && this.size > 0) return false;
     if (clears) {
-      this.#kinds = new Map();
+      this.#kinds = undefined;
       this.summary = undefined;
       this.#snapshots = emptyVersionVector;
       this.watermark = noWatermark;
@@ -336,7 +388,7 @@ export class Collection {
     this.summary = summary;
     this.seen = seen;
     this.#cleared = cleared;
-    this.#kinds = kinds as Map<number, Elements>;
+    this.#kinds = kinds;
     this.#snapshots = snapshots;
   }
 }

@@ -22,14 +22,14 @@ const stepElements = 500;
 export class BaseSnapshotLoader {
   readonly #newElements: () => Elements;
   /** The snapshots being loaded, oldest first. */
-  readonly #snapshots: LoadedSnapshot[] = [];
+  readonly snapshots: LoadedSnapshot[] = [];
 
   constructor(newElements: () => Elements) {
     this.#newElements = newElements;
   }
 
   get bytes(): number {
-    return this.#snapshots.reduce((sum, { elements }) => sum + elements.bytes, 0);
+    return this.snapshots.reduce((sum, { elements }) => sum + elements.bytes, 0);
   }
 
   /** Decodes a chunk into its snapshot, yielding periodically. */
@@ -45,13 +45,13 @@ export class BaseSnapshotLoader {
   }
 
   #find(dot: Dot): LoadedSnapshot | undefined {
-    return this.#snapshots.find((snapshot) => snapshot.dot === dot);
+    return this.snapshots.find((snapshot) => snapshot.dot === dot);
   }
 
   #addSnapshot(dot: Dot, kind: number): LoadedSnapshot {
     const loaded = { dot, kind, elements: this.#newElements() };
-    this.#snapshots.push(loaded);
-    this.#snapshots.sort((a, b) => a.dot.timestamp - b.dot.timestamp || a.dot.actor - b.dot.actor);
+    this.snapshots.push(loaded);
+    this.snapshots.sort((a, b) => a.dot.timestamp - b.dot.timestamp || a.dot.actor - b.dot.actor);
     return loaded;
   }
 
@@ -60,7 +60,7 @@ export class BaseSnapshotLoader {
    * and the latest remaining value wins. Returns false if no snapshot is of this kind.
    */
   applyRow(name: string, kind: number, seen: VersionVector, visible: Sibling | undefined): boolean {
-    const loaded = this.#snapshots.filter((snapshot) => snapshot.kind === kind);
+    const loaded = this.snapshots.filter((snapshot) => snapshot.kind === kind);
     const newest = loaded.at(-1);
     if (newest === undefined) return false;
     for (const { dot, elements } of loaded) if (coversDot(seen, dot)) elements.delete(name);
@@ -72,20 +72,14 @@ export class BaseSnapshotLoader {
     newest.elements.add(name, mapKey(visible.bytes));
     return true;
   }
+}
 
-  /** Merges all snapshots into `kinds`, yielding periodically. */
-  *finish(kinds: Map<number, Elements>): Generator<void> {
-    for (const { kind, elements } of this.#snapshots) {
-      const earlier = kinds.get(kind);
-      if (earlier === undefined) kinds.set(kind, elements);
-      else {
-        let count = 0;
-        for (const { name, value } of elements) {
-          earlier.set(name, value);
-          count += 1;
-          if (count % stepElements === 0) yield;
-        }
-      }
-    }
+/** Copies the elements of a later snapshot over those of `target`, yielding periodically. */
+export function* mergeElements(target: Elements, later: Elements): Generator<void> {
+  let count = 0;
+  for (const { name, value } of later) {
+    target.set(name, value);
+    count += 1;
+    if (count % stepElements === 0) yield;
   }
 }
