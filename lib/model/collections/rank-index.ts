@@ -34,7 +34,7 @@ export class RankIndex<T = unknown> {
   /** The elements of all runs, indexed by offset. */
   #items: (T | undefined)[] = [];
   /** The sort prefix of each entry in `#items`. */
-  #prefixes = new Float64Array(doublesPerCacheLine);
+  #prefixes: number[] = [];
   #runs: Run[] = [];
   /** The prefix of the last element of each run. */
   #ends: number[] = [];
@@ -68,11 +68,25 @@ export class RankIndex<T = unknown> {
     if (this.#size === 0 || this.#isBefore(last.to - 1, element, prefix)) {
       this.#addAt(this.#runs.length - 1, last.to, item, prefix);
     } else if (!this.#isBefore(first.from, element, prefix)) {
+      if (first.from === first.start) this.#makeRoomAtFront(first);
       this.#addAt(0, first.from, item, prefix);
     } else {
       const at = this.#findRun(element, prefix);
       this.#addAt(at, this.#findInRun(this.#runs[at] as Run, element, prefix), item, prefix);
     }
+  }
+
+  /** Moves a run up by as much as its length, so that further inserts at its front shift nothing. */
+  #makeRoomAtFront(run: Run): void {
+    const { from, to } = run;
+    const gap = Math.min(to - from, run.start + runCapacity - to);
+    if (gap === 0) return;
+    for (let at = to - 1; at >= from; at -= 1) {
+      this.#put(at + gap, this.#items[at] as T, this.#prefixes[at] as number);
+      this.#items[at] = undefined;
+    }
+    run.from += gap;
+    run.to += gap;
   }
 
   #addAt(at: number, offset: number, item: T, prefix: number): void {
@@ -228,11 +242,11 @@ export class RankIndex<T = unknown> {
   /** Rebuilds the index from sorted items. */
   *#rebuild({ items, prefixes }: SortedElements<T>): Generator<void> {
     this.#items = [];
+    this.#prefixes = [];
     this.#runs = [];
     this.#ends = [];
     this.#free = [];
     this.#size = items.length;
-    this.#ensureCapacity(Math.ceil(items.length / bulkRunLength) * runCapacity);
     for (let first = 0; first < items.length; first += bulkRunLength) {
       const at = this.#runs.length;
       const run = this.#addRun(at, 0);
@@ -333,7 +347,6 @@ export class RankIndex<T = unknown> {
   /** Shifts the items in [from, to) by one position. */
   #shift(from: number, to: number, by: 1 | -1): void {
     if (from === to) return;
-    this.#ensureCapacity(to + 1);
     const items = this.#items;
     const prefixes = this.#prefixes;
     const first = by > 0 ? to : from - 1;
@@ -344,16 +357,8 @@ export class RankIndex<T = unknown> {
   }
 
   #put(offset: number, item: T, prefix: number): void {
-    this.#ensureCapacity(offset + 1);
     this.#items[offset] = item;
     this.#prefixes[offset] = prefix;
-  }
-
-  #ensureCapacity(count: number): void {
-    if (count <= this.#prefixes.length) return;
-    const longer = new Float64Array(Math.max(count, 2 * this.#prefixes.length));
-    longer.set(this.#prefixes);
-    this.#prefixes = longer;
   }
 }
 
