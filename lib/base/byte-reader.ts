@@ -3,6 +3,7 @@
  * of its input, so a bogus length field cannot cause a large allocation. Malformed input throws a
  * `CodecError` that names the structure being decoded.
  */
+
 import { assert } from './assert.ts';
 import {
   arrayBufferView,
@@ -73,6 +74,10 @@ export class ByteReader {
       if (byte < 128) return value;
     }
     throw this.error('has an out-of-range length');
+  }
+
+  int32(): number {
+    return (this.byte() << 24) | (this.byte() << 16) | (this.byte() << 8) | this.byte();
   }
 
   u48(): number {

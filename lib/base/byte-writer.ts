@@ -1,4 +1,5 @@
 /** Builds a binary message field by field in a buffer that grows as needed. */
+
 import {
   allocPooled,
   copyInto,
@@ -6,6 +7,7 @@ import {
   varintBytes,
   view,
   writeTimestamp,
+  writeU32,
   writeU48,
   writeVarint,
 } from './bytes.ts';
@@ -35,6 +37,12 @@ export class ByteWriter {
   varint(value: number): this {
     const at = this.#reserve(varintBytes(value));
     writeVarint(this.#target, value, at);
+    return this;
+  }
+
+  int32(value: number): this {
+    const at = this.#reserve(4);
+    writeU32(this.#target, value >>> 0, at);
     return this;
   }
 

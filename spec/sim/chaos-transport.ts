@@ -4,6 +4,7 @@
  * requests. A duplicate is sent later and its reply is discarded. Forwarded writes and pings (which
  * carry clock readings) are never duplicated: nodes send them at most once, and TCP preserves that.
  */
+
 import { Deferred } from '../../lib/base/maybe-promise.ts';
 import type { Timers } from '../../lib/base/runtime/interfaces.ts';
 import { membershipKinds } from '../../lib/cluster/membership/peer-kinds.ts';
@@ -16,6 +17,7 @@ import {
   type Transport,
 } from '../../lib/cluster/transport/transport.ts';
 import { coordinatorKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
+import { pipelineKinds } from '../../lib/replication/pipeline/peer-kinds.ts';
 import type { SeededRandom } from './seeded-random.ts';
 
 /** The probability of each message fault, and the maximum delay. */
@@ -48,11 +50,7 @@ export const noChaos: MessageFaultRates = {
   delayMaxMs: 0,
 };
 
-const forwards: ReadonlySet<number> = new Set([
-  coordinatorKinds.forward,
-  coordinatorKinds.forwardAll,
-  coordinatorKinds.forwardCommands,
-]);
+const forwards: ReadonlySet<number> = new Set([pipelineKinds.forward]);
 const atMostOnce: ReadonlySet<number> = new Set([membershipKinds.ping, ...forwards]);
 
 export class ChaosTransport implements Transport {

@@ -1,4 +1,5 @@
 /** Mutants for transactions and scripts. */
+
 import type { Mutant } from './mutant-types.ts';
 
 export const transactionMutants: readonly Mutant[] = [
@@ -57,7 +58,7 @@ export const transactionMutants: readonly Mutant[] = [
     only: 'transfers',
     edits: [
       {
-        file: 'lib/replication/transactions/transaction-service.ts',
+        file: 'lib/replication/pipeline/transaction-service.ts',
         find: '    await this.#deps.replica.staging.settled(recordKeys);\n',
         replace: '',
       },
@@ -69,7 +70,7 @@ export const transactionMutants: readonly Mutant[] = [
     only: 'transfers',
     edits: [
       {
-        file: 'lib/replication/transactions/leases.ts',
+        file: 'lib/replication/pipeline/leases.ts',
         find: 'await transport.call(\n        peer,\n        transactionKinds.acquireLease,\n        body,\n        settings().timeoutMs,\n      );',
         replace:
           'await this.#deps.throttle.run(recordKeys[0].slot, () =>\n        transport.call(peer, transactionKinds.acquireLease, body, settings().timeoutMs),\n      );',

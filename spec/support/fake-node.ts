@@ -7,7 +7,6 @@
 import { emptyBytes } from '../../lib/base/bytes.ts';
 import { isPromise, type MaybePromise, noop } from '../../lib/base/maybe-promise.ts';
 import { WaitTracker } from '../../lib/base/runtime/wait-tracker.ts';
-import { RerouteQueue } from '../../lib/cluster/leadership/reroute-queue.ts';
 import { PubSub } from '../../lib/cluster/pubsub/pubsub.ts';
 import type { Command } from '../../lib/commands/core/command.ts';
 import type {
@@ -184,6 +183,7 @@ export class FakeNode {
     const wallMs = () => this.time.wallMs();
     this.coordinator = options.coordinator ?? new MemoryCoordinator({ wallMs, n: options.n ?? 1 });
     this.units = new MemoryTransactions(this.coordinator, wallMs);
+    this.units.forward = (peer, body) => this.delegate(peer, body);
     this.deps = this.#createDeps();
     this.dispatcher = new Dispatcher(this.coordinator, this.deps, options.rows ?? commandTable);
   }
@@ -244,7 +244,6 @@ export class FakeNode {
       keyspace: {
         transactions: this.units,
         coordinator: this.coordinator,
-        storedBytes: () => undefined,
         unackedPops: {
           fromReceipt: () => ({ receipt: emptyBytes, confirm: noop, requeue: noop }),
         },
@@ -275,15 +274,6 @@ export class FakeNode {
         changes: this.changes,
         isMultiNode: this.coordinator.quorum().n > 1,
         routingVersion: () => 0,
-        rerouteQueue: new RerouteQueue({
-          system,
-          coordinatorOf: () => 0,
-          layout: () => 1,
-          expectsCoordinator: () => false,
-          isChanging: () => false,
-          isResuming: () => false,
-          timeoutMs: () => 5000,
-        }),
         forward: (peer, body) => this.delegate(peer, body),
       },
       health: {

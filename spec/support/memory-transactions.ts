@@ -1,12 +1,22 @@
 /** Runs the real transaction logic on a `MemoryCoordinator`, without a disk, cache or queue. */
+
+import { emptyBytes } from '../../lib/base/bytes.ts';
 import type { MaybePromise } from '../../lib/base/maybe-promise.ts';
+import { andThen, Deferred } from '../../lib/base/maybe-promise.ts';
 import type { KeysCoordinator } from '../../lib/replication/coordinator/common/coordinator.ts';
+import { ErrorResult, runRequest } from '../../lib/replication/pipeline/execution.ts';
+import { TransactionRequest } from '../../lib/replication/pipeline/transaction-request.ts';
 import type {
   Transaction,
   TransactionManager,
   TransactionOptions,
 } from '../../lib/replication/transactions/transaction.ts';
-import { TransactionRunner } from '../../lib/replication/transactions/transaction-runner.ts';
+import { notLoaded } from '../../lib/replication/transactions/transaction.ts';
+import { TransactionAttempt } from '../../lib/replication/transactions/transaction-attempt.ts';
+import type {
+  RecordSource,
+  TransactionBackend,
+} from '../../lib/replication/transactions/transaction-backend.ts';
 import { parseDataKey } from '../../lib/storage/engine/keys.ts';
 import { KeyLocator, type RecordKey } from '../../lib/storage/records/record-key.ts';
 import { createPlaceholderRecord, StagedRecord } from '../../lib/storage/replica/staged-record.ts';
@@ -45,48 +55,70 @@ export class MemoryTransactions implements TransactionManager {
     return !this.isCrossShard;
   }
 
-  run<T>(
-    { keys, r, w }: TransactionOptions,
-    body: (unit: Transaction) => T,
-    elsewhere?: () => MaybePromise<T>,
-  ): MaybePromise<T> {
-    const { onOwnersChange } = this;
-    if (onOwnersChange !== undefined && elsewhere !== undefined) {
-      this.onOwnersChange = undefined;
-      onOwnersChange();
-      return Promise.resolve().then(elsewhere);
+  /** Sends an encoded batch to a peer. */
+  forward: (peer: string, body: Buffer) => MaybePromise<Buffer> = () => emptyBytes;
+
+  run<T>(options: TransactionOptions<T>, body: (txn: Transaction) => T): MaybePromise<T> {
+    const { keys, otherwise, r, recipient, remote, w } = options;
+    const node = recipient?.isRemote
+      ? 'here'
+      : this.nodeFor(
+          0,
+          keys.map(({ key }) => key),
+        );
+    if (node === 'cross-shard' && otherwise !== undefined) return otherwise();
+    if (typeof node === 'object' && remote !== undefined) {
+      const result = new Deferred<T>();
+      const decode = (reply: Buffer): T => remote.decode(Buffer.from(reply), 0);
+      result.resolveWith(() => andThen(this.forward(node.peer, remote.encode(result)), decode));
+      return result;
     }
+    this.#data.recordedOptions.push({
+      ...(r !== undefined && { r }),
+      ...(w !== undefined && { w }),
+    });
+    return this.#attempt(new TransactionRequest(locator, options, body));
+  }
+
+  #attempt<T>(request: TransactionRequest<T>): MaybePromise<T> {
     const data = this.#data;
-    data.recordedOptions.push({ ...(r !== undefined && { r }), ...(w !== undefined && { w }) });
-    const places = keys.map(({ db, key }) => locator.locate(db, key));
-    return new TransactionRunner(
-      {
-        outside: data,
-        locator,
-        limits: { maxStringBytes: 512 * 1024 * 1024, siblingLimit: 100 },
-        nowMs: this.#wallMs(),
-        speculativeRecord: (place) => createPlaceholderRecord(place, this.#wallMs()),
-        issueFlushTimestamp: (unit, dbs) => {
-          unit.once(() => data.flush(dbs));
-          return 0;
-        },
-        withRecords: (loaded, turn) => {
-          this.runs += 1;
-          return turn((place) => {
-            const { db, key } = keyOf(place);
-            const isLoaded = loaded.some(({ id }) => id === place.id);
-            if (this.uncachedKeys.has(key.toString('latin1')) && !isLoaded) return undefined;
-            return new StagedRecord(place, undefined, data.open(db, key));
-          });
-        },
-        commit: ({ changed }) => {
-          data.storeAll(changed.map(({ recordKey, record }) => ({ ...keyOf(recordKey), record })));
-          return data.committed();
-        },
+    const nowMs = this.#wallMs();
+    const backend: TransactionBackend = {
+      outside: data,
+      locator,
+      limits: () => ({ maxStringBytes: 512 * 1024 * 1024, siblingLimit: 100 }),
+      issueFlushTimestamp: (txn, dbs) => {
+        txn.once(() => data.flush(dbs));
+        return 0;
       },
-      places,
-      body,
-    ).start();
+    };
+    const loaded = new Set(request.recordKeys.map(({ id }) => id));
+    const source: RecordSource = {
+      nowMs,
+      guess: (recordKey) => createPlaceholderRecord(recordKey, nowMs),
+      open: (recordKey) => {
+        const { db, id, key } = recordKey;
+        if (this.uncachedKeys.has(key.toString('latin1')) && !loaded.has(id)) return undefined;
+        return new StagedRecord(recordKey, undefined, data.open(db, key));
+      },
+    };
+    this.runs += 1;
+    const txn = new TransactionAttempt(backend, source, [], request.steps);
+    const value = runRequest(txn, request);
+    if (value === notLoaded) {
+      txn.revert(0);
+      request.prepareRerun(txn, () => true);
+      return andThen(request.steps.settled(), () => this.#attempt(request));
+    }
+    txn.emitReports();
+    if (value instanceof ErrorResult) throw value.error;
+    data.storeAll(
+      txn.view.changed.map(({ recordKey, record }) => ({ ...keyOf(recordKey), record })),
+    );
+    return andThen(data.committed(), () => {
+      txn.committed();
+      return value as T;
+    });
   }
 }
 

@@ -3,6 +3,7 @@
  * start later. Forwarded writes are also counted by destination, so that they can be excluded to
  * avoid a deadlock between two nodes (see `leadership-yield.ts`).
  */
+
 import {
   Deferred,
   isPromise,
@@ -59,10 +60,13 @@ export class InFlight {
     return this.#cohort;
   }
 
-  /** Registers an operation. The caller must call `end` on the result exactly once. */
-  begin(): OperationCohort {
-    this.#cohort.pending += 1;
-    return this.#cohort;
+  /**
+   * Registers an operation. The caller must call `end` on the result exactly once. An operation that
+   * continues another passes that one's cohort, so that whoever awaits the first awaits both.
+   */
+  begin(cohort: OperationCohort = this.#cohort): OperationCohort {
+    cohort.pending += 1;
+    return cohort;
   }
 
   /** Counts an operation as in flight until its result settles. */

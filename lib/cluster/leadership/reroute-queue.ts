@@ -9,9 +9,9 @@
  * there is no coordinator, or if an earlier request is waiting. Once the slot has nothing in
  * flight, the waiting requests are released in arrival order.
  */
-import { NotCoordinator } from '../../base/errors.ts';
-import { addListener, Deferred, isPromise, type MaybePromise } from '../../base/maybe-promise.ts';
+
 import type { System } from '../../base/runtime/interfaces.ts';
+import { slotCount } from '../../model/ring/slots.ts';
 
 const pollMs = 10;
 
@@ -25,110 +25,85 @@ export interface RerouteQueueDeps {
   expectsCoordinator(slot: number): boolean;
   /** True while this node is acquiring leadership or stepping down, which may change routing. */
   isChanging(): boolean;
-  /**
-   * True while this node steps down after a process pause. Until then, peers may reject its
-   * requests as stale.
-   */
-  isResuming(): boolean;
   /** The value of `request-timeout-ms`. */
   timeoutMs(): number;
 }
 
-/** A request's position in arrival order, which it keeps across retries. */
+/** The part of a request that determines its order. It stays the same across retries. */
 export interface RerouteTicket {
-  readonly number: number;
+  /** The position in arrival order. */
+  readonly sequence: number;
   readonly slots: readonly number[];
-  /** Arrival time on the monotonic clock. */
+  /** The start of the request's timeout, on the monotonic clock. */
   readonly sinceMs: number;
-  /**
-   * A batch leases its keys on the node that runs it, so it need not wait while this node acquires
-   * leadership.
-   */
-  readonly kind: 'write' | 'batch';
 }
 
 interface Waiter {
   readonly ticket: RerouteTicket;
-  readonly ready: Deferred<void>;
+  readonly resume: (isInTime: boolean) => void;
 }
 
-interface SlotInFlight {
-  readonly coordinator: number | undefined;
-  readonly layout: number;
-  count: number;
-}
+/** For each slot: the number of requests in flight, their coordinator and their layout. */
+const fields = 3;
+const noCoordinator = -1;
 
 export class RerouteQueue {
   readonly #deps: RerouteQueueDeps;
-  readonly #inFlight = new Map<number, SlotInFlight>();
+  readonly #inFlight = new Int32Array(slotCount * fields);
   #waiting: Waiter[] = [];
-  /** The lowest waiting ticket number for each slot. */
+  /** The lowest waiting sequence number for each slot. */
   readonly #earliest = new Map<number, number>();
-  #tickets = 0;
 
   constructor(deps: RerouteQueueDeps) {
     this.#deps = deps;
   }
 
-  ticket(slots: readonly number[], kind: RerouteTicket['kind'] = 'write'): RerouteTicket {
-    this.#tickets += 1;
-    const sinceMs = this.#deps.system.clock.monotonicMs();
-    return { number: this.#tickets, slots, sinceMs, kind };
-  }
-
   /** True if the request may be sent now without overtaking earlier requests on its slots. */
-  canSend({ number, slots, kind }: RerouteTicket): boolean {
+  canSend({ sequence, slots }: RerouteTicket): boolean {
     for (const slot of slots) {
-      if ((this.#earliest.get(slot) ?? number) < number) return false;
+      if (this.#earliest.size > 0 && (this.#earliest.get(slot) ?? sequence) < sequence)
+        return false;
       const coordinator = this.#deps.coordinatorOf(slot);
       if (coordinator === undefined && this.#deps.expectsCoordinator(slot)) return false;
-      const inFlight = this.#inFlight.get(slot);
-      if (inFlight === undefined) continue;
-      if (inFlight.coordinator !== coordinator) return false;
-      if (inFlight.layout !== this.#deps.layout()) return false;
+      if (this.#countOf(slot) === 0) continue;
+      if (this.#inFlight[slot * fields + 1] !== (coordinator ?? noCoordinator)) return false;
+      if (this.#inFlight[slot * fields + 2] !== this.#deps.layout()) return false;
     }
     // Checked last, because looking up a coordinator may detect a process pause and trigger a
     // step-down.
-    return !(kind === 'write' ? this.#deps.isChanging() : this.#deps.isResuming());
+    return !this.#deps.isChanging();
   }
 
-  /** Counts a request sent in this tick as in flight until its reply arrives. */
-  track({ slots }: RerouteTicket, reply: MaybePromise<unknown>): void {
-    if (!isPromise(reply)) return;
-    for (const slot of slots) this.#count(slot, 1);
-    const end = (): void => {
-      for (const slot of slots) this.#count(slot, -1);
-    };
-    addListener(reply, { onValue: end, onError: end });
-  }
-
-  /**
-   * Queues the request. Resolves in the tick in which it may be sent, or rejects with
-   * `NotCoordinator` on timeout.
-   */
-  waitToSend(ticket: RerouteTicket): Deferred<void> {
-    if (this.#waiting.length === 0) this.#schedulePoll();
-    const waiting = { ticket, ready: new Deferred<void>() };
-    this.#enqueue(waiting);
-    return waiting.ready;
-  }
-
-  #count(slot: number, change: 1 | -1): void {
-    const inFlight = this.#inFlight.get(slot);
-    if (inFlight === undefined) {
-      const coordinator = this.#deps.coordinatorOf(slot);
-      this.#inFlight.set(slot, { coordinator, layout: this.#deps.layout(), count: 1 });
-      return;
+  /** Counts a request that is sent in this tick as in flight until `end`. */
+  begin({ slots }: RerouteTicket): void {
+    for (const slot of slots) {
+      const count = this.#countOf(slot);
+      this.#inFlight[slot * fields] = count + 1;
+      if (count > 0) continue;
+      this.#inFlight[slot * fields + 1] = this.#deps.coordinatorOf(slot) ?? noCoordinator;
+      this.#inFlight[slot * fields + 2] = this.#deps.layout();
     }
-    inFlight.count += change;
-    if (inFlight.count === 0) this.#inFlight.delete(slot);
   }
 
-  #enqueue(waiting: Waiter): void {
-    const { number, slots } = waiting.ticket;
+  end({ slots }: RerouteTicket): void {
+    for (const slot of slots) this.#inFlight[slot * fields] = this.#countOf(slot) - 1;
+  }
+
+  /** Calls `resume` in the tick in which the request may be sent, or when it has timed out. */
+  enqueue(ticket: RerouteTicket, resume: (isInTime: boolean) => void): void {
+    if (this.#waiting.length === 0) this.#schedulePoll();
+    this.#add({ ticket, resume });
+  }
+
+  #countOf(slot: number): number {
+    return this.#inFlight[slot * fields] ?? 0;
+  }
+
+  #add(waiting: Waiter): void {
+    const { sequence, slots } = waiting.ticket;
     this.#waiting.push(waiting);
     for (const slot of slots) {
-      this.#earliest.set(slot, Math.min(number, this.#earliest.get(slot) ?? number));
+      this.#earliest.set(slot, Math.min(sequence, this.#earliest.get(slot) ?? sequence));
     }
   }
 
@@ -138,19 +113,16 @@ export class RerouteQueue {
 
   #poll(): void {
     const cutoffMs = this.#deps.system.clock.monotonicMs() - this.#deps.timeoutMs();
-    const all = this.#waiting.sort((a, b) => a.ticket.number - b.ticket.number);
+    const all = this.#waiting.sort((a, b) => a.ticket.sequence - b.ticket.sequence);
     this.#waiting = [];
     this.#earliest.clear();
     const released: Waiter[] = [];
     for (const waiter of all) {
       if (waiter.ticket.sinceMs < cutoffMs || this.#isReady(waiter.ticket)) released.push(waiter);
-      else this.#enqueue(waiter);
+      else this.#add(waiter);
     }
     if (this.#waiting.length > 0) this.#schedulePoll();
-    for (const { ticket, ready } of released) {
-      if (ticket.sinceMs < cutoffMs) ready.reject(new NotCoordinator());
-      else ready.resolve();
-    }
+    for (const { ticket, resume } of released) resume(ticket.sinceMs >= cutoffMs);
   }
 
   /**
@@ -158,6 +130,6 @@ export class RerouteQueue {
    * and need resending first.
    */
   #isReady(ticket: RerouteTicket): boolean {
-    return !ticket.slots.some((slot) => this.#inFlight.has(slot)) && this.canSend(ticket);
+    return !ticket.slots.some((slot) => this.#countOf(slot) > 0) && this.canSend(ticket);
   }
 }

@@ -3,16 +3,16 @@
  * ring with more than N nodes. Keys are processed one at a time, each on one of its owners. The
  * command is not atomic: other clients' writes may interleave.
  */
+
 import { emptyBytes } from '../../base/bytes.ts';
 import { decodeScore } from '../../model/collections/scores.ts';
 import { ErrorReply, NullArray, nullArray, type Reply } from '../../redis/resp/reply.ts';
-import type { PeerRef } from '../../replication/coordinator/common/coordinator.ts';
 import type { CommandContext, Handler } from '../core/command.ts';
-import { forwardBatch } from '../forwarding/forwarded-batch.ts';
-import { recordWriteForWait } from '../keyspace/key-effects.ts';
+import type { Batch } from '../forwarding/forwarded-batch.ts';
+import { RemoteBatch } from '../forwarding/forwarded-batch.ts';
 import type { KeyEvent } from '../notifications/notifier.ts';
 import { RelayedError } from '../protocol/errors.ts';
-import { contextInTransaction } from '../transactions/atomic-handler.ts';
+import { contextInTransaction, submitTransaction } from '../transactions/atomic-handler.ts';
 import { createCrossShardRejection, noCommonOwnerError } from '../transactions/cross-shard.ts';
 import { atomicOnKeys, checkCopyLimit, storeElements } from './elements.ts';
 
@@ -77,31 +77,34 @@ export function crossShardStoreHandler(
     if (node === 'cross-shard' || sources.some((key) => key.equals(target)))
       return reject(call, args);
     const { kind, elements, event } = await gather(call, args);
-    if (node !== 'here') return replaceOnPeer(call, node, target, { kind, elements, event });
-    const needs = { keys: [{ db: session.db, key: target }], r: session.r, w: session.w };
-    return deps.keyspace.transactions.run(needs, (txn) =>
+    const { db, r, w } = session;
+    const remote = remoteReplacement(call, target, { kind, elements, event });
+    const options = { keys: [{ db, key: target }], r, w, recipient: session, remote };
+    return submitTransaction(call, options, (txn) =>
       txn.once(() => storeElements(contextInTransaction(call, txn), target, kind, elements, event)),
     );
   };
 }
 
-/** Replaces the key by forwarding DEL and SADD or ZADD to a peer as one transaction. */
-async function replaceOnPeer(
+/** On another node, the key is replaced by DEL and SADD or ZADD in one transaction. */
+function remoteReplacement(
   call: CommandContext,
-  peer: PeerRef,
   key: Buffer,
   { kind, elements }: SetOperationResult,
-): Promise<Reply> {
-  checkCopyLimit(elements.length);
-  recordWriteForWait(call, call.session.db, key);
-  const words = elements.flatMap(([name, value]) => {
-    const member = Buffer.from(name, 'latin1');
-    return kind === 'set' ? [member] : [Buffer.from(String(decodeScore(value))), member];
+): RemoteBatch<number> {
+  const batch = (): Batch => {
+    checkCopyLimit(elements.length);
+    const words = elements.flatMap(([name, value]) => {
+      const member = Buffer.from(name, 'latin1');
+      return kind === 'set' ? [member] : [Buffer.from(String(decodeScore(value))), member];
+    });
+    const add = [Buffer.from(kind === 'set' ? 'SADD' : 'ZADD'), key, ...words];
+    const commands = [[Buffer.from('DEL'), key], ...(words.length === 0 ? [] : [add])];
+    return { watched: [], commands, isCounted: true };
+  };
+  return new RemoteBatch(call, batch, (replies) => {
+    const failed = [replies].flat().find((reply) => reply instanceof ErrorReply);
+    if (failed instanceof ErrorReply) throw new RelayedError(failed);
+    return elements.length;
   });
-  const add = [Buffer.from(kind === 'set' ? 'SADD' : 'ZADD'), key, ...words];
-  const commands = [[Buffer.from('DEL'), key], ...(words.length === 0 ? [] : [add])];
-  const replies = await forwardBatch(call, peer, { watched: [], commands, isCounted: true });
-  const failed = [replies].flat().find((reply) => reply instanceof ErrorReply);
-  if (failed instanceof ErrorReply) throw new RelayedError(failed);
-  return elements.length;
 }

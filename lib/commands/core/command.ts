@@ -47,7 +47,6 @@ export interface CommandContext {
    */
   readonly canonicalCommands: CommandIndex;
   readonly pause: ClientPause;
-  readonly editScheduler: EditScheduler;
   readonly scripts: ScriptCache;
   readonly functions: FunctionCache;
   readonly notifier: KeyspaceNotifier;
@@ -56,12 +55,6 @@ export interface CommandContext {
   readonly batched: boolean;
   /** The enclosing transaction, if any. Its `coordinator` returns results synchronously. */
   readonly txn: Transaction | undefined;
-  /**
-   * True if the command must execute on this node even if the keys' coordinator has changed,
-   * because an enclosing EXEC has locked the keys or a peer forwarded the command here. A request
-   * is never forwarded twice.
-   */
-  readonly mustRunLocally: boolean;
 }
 
 /**
@@ -93,11 +86,6 @@ export function stableAcrossRetries<T>(
  * with `ownedCopy()` to keep them beyond the current tick.
  */
 export type Handler = (call: CommandContext, args: readonly Buffer[]) => MaybePromise<Reply>;
-
-/** Batches concurrent edits of one string; see `edit-queues.ts`. */
-export interface EditScheduler {
-  run(call: CommandContext, args: readonly Buffer[], handler: Handler): MaybePromise<Reply>;
-}
 
 /** A queued request together with the means to execute it. */
 export interface QueuedCommand extends QueuedRequest {

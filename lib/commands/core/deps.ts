@@ -8,7 +8,6 @@ import type { ProcessStats, System } from '../../base/runtime/interfaces.ts';
 import type { WaitTracker } from '../../base/runtime/wait-tracker.ts';
 import type { Member } from '../../cluster/gossip/member.ts';
 import type { FullDisks } from '../../cluster/leadership/full-disks.ts';
-import type { RerouteQueue } from '../../cluster/leadership/reroute-queue.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { PlannedChange } from '../../cluster/membership/ring-changes.ts';
 import type { Refusal } from '../../cluster/membership/serving-state.ts';
@@ -71,7 +70,6 @@ export type InfoFields = readonly (readonly [name: string, value: string | numbe
 
 /** Reads, writes and waits for keys. */
 export interface KeyspaceDeps {
-  /** Replaced when the ring grows from one member to several, or shrinks back to one. */
   readonly transactions: TransactionManager;
   /** Used inside a transaction for operations that must run outside it. */
   readonly coordinator: Coordinator;
@@ -90,8 +88,6 @@ export interface KeyspaceDeps {
    * single node. Otherwise returns 0.
    */
   lastPurgedTimestamp(db: number, key: Buffer): Timestamp;
-  /** The size of a key's record, or undefined if the record is not in memory. */
-  storedBytes(db: number, key: Buffer): number | undefined;
   /** Reads ahead for requests that are about to run. The keys are borrowed. */
   prefetch(keys: readonly Buffer[]): void;
 }
@@ -113,10 +109,8 @@ export interface ClusterDeps {
    * route could overtake earlier commands that still have to be resent.
    */
   routingVersion(): number;
-  /** Preserves the order of command batches forwarded to peers. */
-  readonly rerouteQueue: Pick<RerouteQueue, 'canSend' | 'ticket' | 'waitToSend' | 'track'>;
   /**
-   * Forwards a batch to a peer, which runs it with `Dispatcher.runForwarded`. The reply buffer is
+   * Has a particular peer run a batch with `Dispatcher.runForwarded`. The reply buffer is
    * valid only during the current tick. Fails with `CLUSTERDOWN` if nothing was sent, and with
    * `UNCERTAIN` otherwise.
    */

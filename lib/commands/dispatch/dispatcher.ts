@@ -18,6 +18,7 @@ import {
   ReplySequence,
 } from '../../redis/resp/reply.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
+import type { TransactionTraits } from '../../replication/transactions/transaction.ts';
 import { logAclDenial } from '../acl/denials.ts';
 import { aclDenialMessage, checkSessionPermissions } from '../acl/permissions.ts';
 import { SlotCoverageGuard } from '../cluster/coverage.ts';
@@ -27,7 +28,6 @@ import type { CommandDeps } from '../core/deps.ts';
 import type { Dispatch } from '../core/dispatch.ts';
 import { Diagnostics } from '../diagnostics/diagnostics.ts';
 import { Statistics } from '../diagnostics/statistics.ts';
-import { createPeerSession, runForwardedBatch } from '../forwarding/forwarded-batch.ts';
 import type { CommandMetadata } from '../metadata/command-metadata.ts';
 import { largeRequestArguments, type PipelineOverlap } from '../metadata/command-metadata.ts';
 import { resetCachingAfter } from '../notifications/client-tracking.ts';
@@ -44,12 +44,13 @@ import {
 } from '../protocol/errors.ts';
 import { FunctionCache } from '../script-cache/function-cache.ts';
 import { ScriptCache } from '../script-cache/script-cache.ts';
+import { isIndependentScript } from '../scripting/script-queue.ts';
 import { type CommandMetrics, collectCommandMetrics } from '../server/command-metrics.ts';
 import { ClientPause } from '../session/client-pause.ts';
-import { KeysInFlight } from '../session/keys-in-flight.ts';
+import { KeysInFlight, routeOf } from '../session/keys-in-flight.ts';
 import { isResp2Subscriber, type QueuedRequest, Session } from '../session/session.ts';
 import { parseCommandRenames } from '../settings/renames.ts';
-import { EditQueues, maxQueuedEditBytes } from '../string/edit-queues.ts';
+import { createPeerSession, runForwardedBatch } from '../transactions/forwarded-exec.ts';
 import { resetMultiState } from '../transactions/transactions.ts';
 import { commandTable } from './table.ts';
 
@@ -79,7 +80,6 @@ export class Dispatcher implements Dispatch {
   readonly #commands: CommandIndex;
   readonly #canonicalCommands: CommandIndex;
   readonly #pause: ClientPause;
-  readonly #editScheduler: EditQueues;
   readonly #coverage: SlotCoverageGuard;
   readonly scripts = new ScriptCache();
   readonly functions: FunctionCache;
@@ -94,7 +94,7 @@ export class Dispatcher implements Dispatch {
   ) {
     this.#coordinator = coordinator;
     this.#deps = deps;
-    const { system, settings, cluster, keyspace } = deps;
+    const { system, settings, cluster } = deps;
     const { clients, pubsub } = deps.connections;
     const renames = parseCommandRenames(deps.settings.text('rename-command'));
     this.#commands = new CommandIndex(rows, this.statistics, renames);
@@ -102,7 +102,6 @@ export class Dispatcher implements Dispatch {
       renames.size === 0 ? this.#commands : new CommandIndex(rows, this.statistics);
     this.#pause = new ClientPause(deps.system.timers);
     this.#coverage = new SlotCoverageGuard({ settings, slotMap: () => cluster.slotMap() });
-    this.#editScheduler = new EditQueues((db, key) => keyspace.storedBytes(db, key));
     this.functions = new FunctionCache(deps.disk.libraryNames);
     this.notifier = new KeyspaceNotifier({
       system,
@@ -137,21 +136,14 @@ export class Dispatcher implements Dispatch {
     // Popped elements count as delivered only once all in-flight requests have replied, so a paused
     // request must not join them.
     if (this.#pause.isActive) return false;
-    if (session.contexts !== undefined || this.#mayOvertakeEdit(session, args, entry)) return false;
+    if (session.contexts !== undefined) return false;
     if (this.#joinsScriptQueue(session, args, entry)) return 'queued';
+    if (entry.isScript && isIndependentScript(this.#callOf(session), entry, args)) return true;
     // In a multi-node ring a transaction waits for other nodes before it executes, so later
     // commands could overtake it.
     const executesLocally =
       entry.row.overlaps === 'after-execution' && !this.#deps.cluster.isMultiNode;
     return executesLocally ? 'after-execution' : entry.overlaps(args);
-  }
-
-  /**
-   * While a connection has a queued string edit, only further edits may start, up to a byte limit.
-   */
-  #mayOvertakeEdit(session: Session, args: readonly Buffer[], entry: CommandEntry): boolean {
-    if (session.editBytes === 0) return false;
-    return session.editBytes > maxQueuedEditBytes || entry.pathOf(args) !== 'edit';
   }
 
   /**
@@ -167,18 +159,19 @@ export class Dispatcher implements Dispatch {
   }
 
   execute(session: Session, args: readonly Buffer[], entry = this.find(args)): MaybePromise<Reply> {
-    return this.#deps.cluster.isMultiNode && entry?.overlaps(args) === true
+    if (entry === undefined || !this.#deps.cluster.isMultiNode)
+      return this.#respond(session, entry, args);
+    const overlaps = entry.isScript
+      ? isIndependentScript(this.#callOf(session), entry, args)
+      : entry.overlaps(args);
+    return overlaps
       ? this.#respondInOrder(session, entry, args)
       : this.#respond(session, entry, args);
   }
 
-  /**
-   * Runs a batch forwarded by a peer (`ClusterDeps.forward`) and returns the encoded reply. Throws
-   * a `RedisError` if the batch cannot be decoded.
-   */
-  runForwarded(body: Buffer): MaybePromise<Buffer> {
-    const session = createPeerSession(this.#deps);
-    return runForwardedBatch(this.#newCall(session, true), body);
+  /** Runs a batch forwarded by a peer, and returns the encoded reply. It may retain `body`. */
+  runForwarded(body: Buffer, traits?: TransactionTraits): MaybePromise<Buffer> {
+    return runForwardedBatch(this.#newCall(createPeerSession(this.#deps)), body, traits);
   }
 
   /** Collects the values for the metrics endpoint. */
@@ -213,8 +206,12 @@ export class Dispatcher implements Dispatch {
     entry: CommandEntry,
     args: readonly Buffer[],
   ): MaybePromise<Reply> {
-    const route = { path: entry.pathOf(args), routingVersion: this.#deps.cluster.routingVersion() };
     const keys = entry.keysOf(args);
+    const route = routeOf(
+      entry.isScript ? 'transaction' : entry.pathOf(args),
+      keys,
+      this.#deps.cluster.routingVersion(),
+    );
     session.inFlight ??= new KeysInFlight();
     const { inFlight } = session;
     const predecessors = inFlight.barrierFor(route, keys);
@@ -373,7 +370,7 @@ export class Dispatcher implements Dispatch {
     return this.#lastCall;
   }
 
-  #newCall(session: Session, mustRunLocally = false): CommandContext {
+  #newCall(session: Session): CommandContext {
     return {
       session,
       coordinator: this.#coordinator,
@@ -382,14 +379,12 @@ export class Dispatcher implements Dispatch {
       commands: this.#commands,
       canonicalCommands: this.#canonicalCommands,
       pause: this.#pause,
-      editScheduler: this.#editScheduler,
       scripts: this.scripts,
       functions: this.functions,
       notifier: this.notifier,
       diagnostics: this.diagnostics,
       batched: false,
       txn: undefined,
-      mustRunLocally,
     };
   }
 }

@@ -2,6 +2,7 @@
  * Contexts for commands that the server runs internally, as in SAVE and DYN.LOAD. These commands do
  * not appear in statistics, MONITOR or SLOWLOG.
  */
+
 import type { CommandContext } from '../core/command.ts';
 import { CommandIndex } from '../core/command.ts';
 import { Diagnostics } from '../diagnostics/diagnostics.ts';
@@ -31,7 +32,6 @@ export function createInternalContext(call: CommandContext): CommandContext {
     coordinator: deps.keyspace.coordinator,
     batched: false,
     txn: undefined,
-    mustRunLocally: false,
   };
 }
 

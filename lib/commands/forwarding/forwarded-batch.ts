@@ -22,39 +22,30 @@
  * the node that runs the script.
  */
 
-import { fastFlatMap } from '../../base/arrays.ts';
-import { assert } from '../../base/assert.ts';
 import { ByteReader, CodecError } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
-import { fromMapKey, pooledCopy } from '../../base/bytes.ts';
-import { NotCoordinator, RedisError } from '../../base/errors.ts';
-import { andThen, isPromise, type MaybePromise } from '../../base/maybe-promise.ts';
-import { maxReroutes } from '../../cluster/leadership/leadership.ts';
-import type { RerouteTicket } from '../../cluster/leadership/reroute-queue.ts';
-import { slotOf } from '../../model/ring/slots.ts';
+import { fromMapKey } from '../../base/bytes.ts';
+import { RedisError } from '../../base/errors.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
 import { encodeReply, readReply } from '../../redis/resp/reply-codec.ts';
-import type { PeerRef } from '../../replication/coordinator/common/coordinator.ts';
-import { NoResponseError } from '../../replication/coordinator/common/quorum-errors.ts';
-import { databaseKeyId } from '../../replication/transactions/transaction.ts';
-import type { CommandContext, CommandIndex, QueuedCommand } from '../core/command.ts';
-import type { CommandDeps } from '../core/deps.ts';
+import type { RemoteTransaction } from '../../replication/transactions/transaction.ts';
+import type { CommandContext, QueuedCommand } from '../core/command.ts';
+import { recordWriteForWait } from '../keyspace/key-effects.ts';
 import type { ChangeWatch } from '../notifications/client-tracking.ts';
 import { tracksReads } from '../notifications/client-tracking.ts';
-import { unknownCommand, wrongArgumentCount } from '../protocol/errors.ts';
-import type { TrackingState } from '../session/session.ts';
-import { Session, type WatchedKey } from '../session/session.ts';
+import { argument } from '../protocol/arguments.ts';
+import { RelayedError } from '../protocol/errors.ts';
+import type { WatchedKey } from '../session/session.ts';
 
 const initialBufferBytes = 256;
-const execRequest = [Buffer.from('exec')];
 const batchModes = { mayStop: 1, isCounted: 2 } as const;
 const reportsReadsFlag = 4;
 
-interface Batch {
+export interface Batch {
   readonly watched: readonly WatchedKey[];
   readonly commands: readonly (readonly Buffer[])[];
   /**
-   * Allows the receiver to run only a prefix of the batch; see `Session.allowPartialExec`. Implies
+   * Allows the receiver to run only a prefix of the batch in one time slice. Implies
    * `isCounted`.
    */
   readonly mayStop?: boolean | undefined;
@@ -75,51 +66,53 @@ interface ForwardedBatch extends Batch {
   readonly reportsReads?: boolean;
 }
 
-/**
- * Forwards the batch to a peer and returns its EXEC reply. The batch is rerouted to the current
- * coordinator if the peer never started it, or if it is read-only and the peer did not reply.
- */
-export function forwardBatch(
-  call: CommandContext,
-  { peer }: PeerRef,
-  batch: Batch,
-): MaybePromise<Reply> {
-  const { db, r, w } = call.session;
-  const rules = rulesForScripts(call, batch);
-  // Older members do not understand this flag.
-  const isCounted =
-    batch.isCounted === true && call.deps.cluster.members.allSupport('script-batches');
-  const { watched, commands, mayStop } = batch;
-  const reportsReads = prepareTracking(call, commands, isCounted);
-  // Written out, because a spread here costs as much as the rest of this function.
-  const body = encodeBatch({
-    watched,
-    commands,
-    mayStop,
-    db,
-    r,
-    w,
-    isCounted,
-    rules,
-    reportsReads,
-  });
-  const slots = fastFlatMap(commands, (args) => keysOf(call, args).map(slotOf));
-  const { rerouteQueue } = call.deps.cluster;
-  const { longWaits } = call.deps.metrics;
-  const { pubsub } = call.deps.connections;
-  const ticket = rerouteQueue.ticket(slots, 'batch');
-  for (const args of commands) cacheScriptSource(call, args);
-  const pending = { call, body, ticket };
-  const response = andThen(pubsub.settled(), () =>
-    rerouteQueue.canSend(ticket)
-      ? rerouteOnFailure(pending, call.deps.cluster.forward(peer, body), maxReroutes)
-      : reroute(pending, new NotCoordinator(), maxReroutes, { peer }),
-  );
-  const watch = reportsReads ? call.notifier.caches.watch(call.session, response) : undefined;
-  return andThen(response, (bytes) => {
-    longWaits.recordAll('quorum', ticket.sinceMs, () => slots);
-    return decodeResponse(call, bytes, ticket.sinceMs, watch);
-  });
+/** The remote form of a batch of commands. */
+export class RemoteBatch<T> implements RemoteTransaction<T> {
+  readonly #call: CommandContext;
+  readonly #batch: () => Batch;
+  readonly #toResult: (reply: Reply) => T;
+  #watch: ChangeWatch | undefined;
+
+  /** `batch` is called only if the commands are forwarded. `toResult` converts the reply of EXEC. */
+  constructor(call: CommandContext, batch: () => Batch, toResult: (reply: Reply) => T) {
+    this.#call = call;
+    this.#batch = batch;
+    this.#toResult = toResult;
+  }
+
+  encode(result: PromiseLike<unknown>): Buffer {
+    const call = this.#call;
+    const { canonicalCommands, notifier, scripts, session } = call;
+    const { db, r, w } = session;
+    const batch = this.#batch();
+    const { watched, commands, mayStop, isCounted } = batch;
+    const rules = rulesForScripts(call, batch);
+    const reportsReads = prepareTracking(call, commands, isCounted === true);
+    if (reportsReads) this.#watch ??= notifier.caches.watch(session, result);
+    for (const args of commands) {
+      const entry = canonicalCommands.find(args);
+      if (entry?.row.takesScriptSource) scripts.addForwarded(argument(args, 1));
+      if (entry?.mayWrite) for (const key of entry.keysOf(args)) recordWriteForWait(call, db, key);
+    }
+    return encodeBatch({ watched, commands, mayStop, db, r, w, isCounted, rules, reportsReads });
+  }
+
+  /** Throws if the batch as a whole has failed. */
+  decode(body: Buffer, sinceMs: number): T {
+    const { notifier, deps, session } = this.#call;
+    const reader = new ByteReader('a reply', body);
+    const reply = readReply(reader, deps.health.heartbeat);
+    if (this.#watch !== undefined) {
+      const keys = readList(reader, () => reader.bytes(reader.varint()));
+      notifier.caches.trackRemoteReads(this.#watch, keys);
+    }
+    while (!reader.isAtEnd) {
+      const receipt = reader.bytes(reader.varint());
+      session.addPop(deps.keyspace.unackedPops.fromReceipt(receipt, sinceMs));
+    }
+    if (reply instanceof ErrorReply) throw new RelayedError(reply);
+    return this.#toResult(reply);
+  }
 }
 
 /**
@@ -147,151 +140,7 @@ function rulesForScripts(
   return user.permissions;
 }
 
-function cacheScriptSource(
-  { canonicalCommands, scripts }: CommandContext,
-  args: readonly Buffer[],
-): void {
-  const [, source] = args;
-  if (source !== undefined && canonicalCommands.find(args)?.row.takesScriptSource)
-    scripts.addForwarded(source);
-}
-
-interface PendingForward {
-  readonly call: CommandContext;
-  readonly body: Buffer;
-  readonly ticket: RerouteTicket;
-}
-
-/**
- * Reroutes the batch if the attempt fails with a retryable error, at most `retriesLeft` more times.
- */
-function rerouteOnFailure(
-  pending: PendingForward,
-  response: MaybePromise<Buffer>,
-  retriesLeft: number,
-): MaybePromise<Buffer> {
-  pending.call.deps.cluster.rerouteQueue.track(pending.ticket, response);
-  if (!isPromise(response) || retriesLeft === 0) return response;
-  return response.then(undefined, (error: unknown) => {
-    if (!(error instanceof RedisError && isRetryable(pending, error))) throw error;
-    return reroute(pending, error, retriesLeft - 1);
-  });
-}
-
-function isRetryable(pending: PendingForward, error: RedisError): boolean {
-  if (!(error instanceof NoResponseError)) return error.code === 'not-coordinator';
-  return !error.mayHaveExecuted || isReadOnly(pending);
-}
-
-function isReadOnly({ call, body }: PendingForward): boolean {
-  return decodeBatch(body).commands.every(
-    (args) => call.canonicalCommands.find(args)?.mayWrite === false,
-  );
-}
-
-/**
- * Waits for the batch's position in the reroute queue, then sends it to the current coordinator.
- * Fails with `error` if it cannot be sent. `crossShardPeer` is the destination if no single node
- * owns all the keys.
- */
-function reroute(
-  pending: PendingForward,
-  error: RedisError,
-  retriesLeft: number,
-  crossShardPeer?: PeerRef,
-): MaybePromise<Buffer> {
-  const { call, body, ticket } = pending;
-  const { deps } = call;
-  const fail = (): never => {
-    throw error;
-  };
-  const send = (): MaybePromise<Buffer> => {
-    if (deps.health.stalledSince(ticket.sinceMs) && !isReadOnly(pending)) fail();
-    const { db, watched, commands } = decodeBatch(body);
-    const used = fastFlatMap(commands, (args) => keysOf(call, args));
-    const best = deps.keyspace.transactions.nodeFor(db, [
-      ...watched.map(({ key }) => key),
-      ...used,
-    ]);
-    const node = best === 'cross-shard' ? (crossShardPeer ?? fail()) : best;
-    if (node !== 'here') return deps.cluster.forward(node.peer, body);
-    return runForwardedBatch(
-      { ...call, session: createPeerSession(deps), mustRunLocally: true },
-      body,
-    );
-  };
-  return deps.cluster.rerouteQueue
-    .waitToSend(ticket)
-    .then(() => rerouteOnFailure(pending, send(), retriesLeft), fail);
-}
-
-/** Creates the session in which a forwarded batch runs. */
-export function createPeerSession({ system }: Pick<CommandDeps, 'system'>): Session {
-  const session = new Session(0, 'peer', 'peer', system.clock.monotonicMs());
-  session.authenticated = true;
-  session.isRemote = true;
-  return session;
-}
-
-function keysOf({ canonicalCommands }: CommandContext, args: readonly Buffer[]): readonly Buffer[] {
-  return canonicalCommands.find(args)?.keysOf(args) ?? [];
-}
-
-function decodeResponse(
-  call: CommandContext,
-  body: Buffer,
-  sentAtMs: number,
-  watch?: ChangeWatch,
-): Reply {
-  const { notifier, deps, session } = call;
-  try {
-    const reader = new ByteReader('a reply', pooledCopy(body));
-    const reply = readReply(reader, deps.health.heartbeat);
-    if (watch !== undefined) {
-      const keys = readList(reader, () => reader.bytes(reader.varint()));
-      notifier.caches.trackRemoteReads(watch, keys);
-    }
-    while (!reader.isAtEnd) {
-      const label = reader.bytes(reader.varint());
-      session.addPop(deps.keyspace.unackedPops.fromReceipt(label, sentAtMs));
-    }
-    return reply;
-  } catch (error) {
-    if (!(error instanceof CodecError)) throw error;
-    throw new RedisError(
-      `UNCERTAIN the reply from the coordinator cannot be read: ${error.message}`,
-    );
-  }
-}
-
-/**
- * Executes a forwarded batch by loading it into the new session of `call` and running EXEC. `body`
- * is valid only during this tick.
- */
-export function runForwardedBatch(call: CommandContext, body: Buffer): MaybePromise<Buffer> {
-  const { session, canonicalCommands } = call;
-  const batch = decodeBatch(pooledCopy(body));
-  session.db = batch.db;
-  session.r = batch.r;
-  session.w = batch.w;
-  session.unackedPops = [];
-  if (batch.reportsReads === true) session.caching = collectingReads();
-  session.queue = batch.commands.map((args) => queuedCommand(canonicalCommands, args));
-  session.allowPartialExec = batch.mayStop === true;
-  session.isCountedByOrigin = batch.isCounted === true;
-  if (batch.rules !== undefined) session.user = call.deps.connections.users.remoteUser(batch.rules);
-  for (const watched of batch.watched) {
-    session.watched.set(databaseKeyId(watched.db, watched.key), watched);
-  }
-  const exec = canonicalCommands.find(execRequest);
-  assert(exec !== undefined, 'the command table must contain EXEC');
-  return andThen(exec.runUncounted(call, []), (reply) => {
-    if (reply instanceof ErrorReply && reply.code === 'not-coordinator') throw new NotCoordinator();
-    return andThen(call.deps.connections.pubsub.settled(), () => encodeResponse(call, reply));
-  });
-}
-
-function encodeResponse({ deps, session }: CommandContext, reply: Reply): Buffer {
+export function encodeResponse({ deps, session }: CommandContext, reply: Reply): Buffer {
   const { unackedPops = [] } = session;
   const encoded = encodeReply(
     reply,
@@ -304,18 +153,6 @@ function encodeResponse({ deps, session }: CommandContext, reply: Reply): Buffer
   if (readKeys !== undefined) writeReadKeys(writer, readKeys);
   for (const { receipt } of unackedPops) writer.lengthPrefixed(receipt);
   return writer.finish();
-}
-
-/**
- * Validates the command again, because the sender may run a release with a different command table.
- */
-function queuedCommand(commands: CommandIndex, args: readonly Buffer[]): QueuedCommand {
-  const entry = commands.find(args);
-  if (entry === undefined || !(entry.row.allowedFromPeers || isNodeIndependent({ entry, args }))) {
-    throw new RedisError(unknownCommand(args));
-  }
-  if (!entry.accepts(args.length)) throw new RedisError(wrongArgumentCount(entry.fullName));
-  return { entry, args };
 }
 
 /**
@@ -418,12 +255,6 @@ function prepareTracking(
     notifier.caches.trackReads(session, entry.keysOf(args));
   }
   return false;
-}
-
-/** The tracking state of the session that executes a forwarded batch. */
-function collectingReads(): TrackingState {
-  const collected = new Set<string>();
-  return { mode: 'default', prefixes: [], noLoop: false, redirect: 0, next: undefined, collected };
 }
 
 function writeReadKeys(writer: ByteWriter, keys: ReadonlySet<string>): void {

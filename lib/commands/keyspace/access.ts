@@ -3,6 +3,7 @@
  * (DYN.QUORUM) and its tracked contexts (DYN.CONTEXT TRACK). A connection that uses neither feature
  * pays only two comparisons.
  */
+
 import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError, wrongType } from '../../base/errors.ts';
 import { andThen, isPromise, type MaybePromise } from '../../base/maybe-promise.ts';
@@ -155,43 +156,15 @@ export function updateKey(
 ): MaybePromise<UpdateResult> {
   if (!call.notifier.isActive) return changeKey(call, key, change, db);
   const owned = ownedCopy(key);
-  if (!call.notifier.isEventEnabled(keyEvents.new))
-    return updateAndNotify(call, owned, change, db, events);
-  const ownedChange = copyUpdate(change);
-  // Lock the key so that it cannot be created or deleted between the existence check and the write.
-  const started = call.coordinator.exclusive(db, [owned], (locked) =>
-    andThen(locked.read(db, owned, borrowing), (current) => {
-      const isNew = current === undefined;
-      return {
-        done: updateAndNotify(
-          { ...call, coordinator: locked },
-          owned,
-          ownedChange,
-          db,
-          events,
-          isNew,
-        ),
-      };
-    }),
-  );
-  return andThen(started, ({ done }) => done);
-}
-
-function updateAndNotify(
-  call: CommandContext,
-  key: Buffer,
-  change: Update,
-  db: number,
-  events: readonly KeyEvent[] | undefined,
-  isNew = false,
-): MaybePromise<UpdateResult> {
+  const detectsCreation = call.notifier.isEventEnabled(keyEvents.new);
   const returnsOld = change.kind === 'set' && change.readsOld === true;
-  return andThen(changeKey(call, key, change, db), (result) => {
-    if (returnsOld && result.before === undefined) notifyKeyMiss(call, key, db);
+  return andThen(changeKey(call, key, change, db, detectsCreation), (result) => {
+    if (returnsOld && result.before === undefined) notifyKeyMiss(call, owned, db);
     if (!result.applied) return result;
     const done = events ?? eventsOfUpdate(change, result);
-    const allEvents = isNew && done[0] !== keyEvents.new ? [keyEvents.new, ...done] : done;
-    if (allEvents.length > 0) notifyKeyChanged(call, db, key, allEvents);
+    const allEvents =
+      result.isCreation === true && done[0] !== keyEvents.new ? [keyEvents.new, ...done] : done;
+    if (allEvents.length > 0) notifyKeyChanged(call, db, owned, allEvents);
     return result;
   });
 }
@@ -201,14 +174,19 @@ function changeKey(
   key: Buffer,
   change: Update,
   db: number,
+  detectsCreation = false,
 ): MaybePromise<UpdateResult> {
   recordWriteForWait(call, db, key);
   const { contexts, w } = call.session;
   if (contexts !== undefined) {
     const target = { db, key: ownedCopy(key) };
     const ownedChange = copyUpdate(change);
-    return contexts.inOrder(() => trackedUpdate(call, target, ownedChange, contexts));
+    return contexts.inOrder(() =>
+      trackedUpdate(call, target, ownedChange, contexts, detectsCreation),
+    );
   }
+  if (detectsCreation)
+    return call.coordinator.update(db, key, change, { detectsCreation, ...(w && { w }) });
   return w === undefined
     ? call.coordinator.update(db, key, change)
     : call.coordinator.update(db, key, change, { w });

@@ -2,17 +2,17 @@
  * Reads and writes that use causal contexts, either supplied by the client (DYN.PUT, DYN.DEL) or
  * tracked by its connection (DYN.CONTEXT TRACK).
  */
+
 import { ownedCopy } from '../../base/bytes.ts';
 import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
-import { emptyRecord, type Record } from '../../model/causal/record.ts';
-import {
-  coversDot,
-  emptyVersionVector,
-  type VersionVector,
-} from '../../model/causal/version-vector.ts';
-import { holdsCollection, visibleSibling } from '../../model/causal/visibility.ts';
+import { emptyVersionVector, type VersionVector } from '../../model/causal/version-vector.ts';
+import { visibleSibling } from '../../model/causal/visibility.ts';
 import type { Update, VisibleValue } from '../../model/strings/update.ts';
-import type { PutRequest, UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
+import type {
+  PutRequest,
+  UpdateResult,
+  WriteOptions,
+} from '../../replication/coordinator/common/coordinator.ts';
 import type { DatabaseKey } from '../../replication/transactions/transaction.ts';
 import { type CommandContext, wallMsOf } from '../core/command.ts';
 import { eventsOfUpdate, type KeyEvent, keyEvents } from '../notifications/notifier.ts';
@@ -77,13 +77,25 @@ export function trackedUpdate(
   target: DatabaseKey,
   change: Update,
   contexts: TrackedContexts,
+  detectsCreation = false,
+): MaybePromise<UpdateResult> {
+  const plainSet =
+    change.kind === 'set' && change.condition === undefined && change.readsOld !== true;
+  const context = plainSet ? contexts.get(target) : undefined;
+  return updateAndTrack(call, target, change, contexts, { context, detectsCreation });
+}
+
+function updateAndTrack(
+  call: CommandContext,
+  target: DatabaseKey,
+  change: Update,
+  contexts: TrackedContexts,
+  write: WriteOptions,
 ): MaybePromise<UpdateResult> {
   const { w } = call.session;
   const readsOld = change.kind === 'set' && change.readsOld === true;
-  const plainSet = change.kind === 'set' && change.condition === undefined && !readsOld;
   contexts.checkCapacity(target);
-  const context = plainSet ? contexts.get(target) : undefined;
-  const options = { ...(w !== undefined && { w }), ...(context !== undefined && { context }) };
+  const options = { ...write, ...(w !== undefined && { w }), returnsContext: true };
   return andThen(call.coordinator.update(target.db, target.key, change, options), (result) => {
     if (result.applied || readsOld) contexts.set(target, result.vv);
     return result;
@@ -103,21 +115,17 @@ export function trackedRemove(
   const { db } = call.session;
   recordWriteForWait(call, db, key);
   const target = { db, key: ownedCopy(key) };
-  return contexts.inOrder(() => {
-    const context = contexts.get(target);
-    return context === undefined
-      ? deleteWholeKey(call, target, deletion, contexts)
-      : removeSeen(call, target, { deletion, context, contexts });
-  });
+  return contexts.inOrder(() => deleteAndNotify(call, target, deletion, contexts));
 }
 
-function deleteWholeKey(
+function deleteAndNotify(
   call: CommandContext,
   target: DatabaseKey,
   deletion: Deletion,
   contexts: TrackedContexts,
 ): MaybePromise<VisibleValue | undefined> {
-  return andThen(trackedUpdate(call, target, deletion, contexts), (result) => {
+  const context = contexts.get(target);
+  return andThen(updateAndTrack(call, target, deletion, contexts, { context }), (result) => {
     const events = result.applied && call.notifier.isActive ? eventsOfUpdate(deletion, result) : [];
     if (events.length > 0) notifyKeyChanged(call, target.db, target.key, events);
     return result.before;
@@ -128,47 +136,4 @@ export type Deletion = Extract<Update, { kind: 'delete' }>;
 
 export function previousValue({ before }: UpdateResult): VisibleValue | undefined {
   return before;
-}
-
-interface Removal {
-  readonly deletion: Deletion;
-  /** The connection's tracked context for the key. */
-  readonly context: VersionVector;
-  readonly contexts: TrackedContexts;
-}
-
-/**
- * Deletes the siblings that the connection has seen, locking the key between the read and the
- * delete.
- */
-function removeSeen(
-  call: CommandContext,
-  target: DatabaseKey,
-  removal: Removal,
-): MaybePromise<VisibleValue | undefined> {
-  const { db, key } = target;
-  const removed = call.coordinator.exclusive(db, [key], (locked) =>
-    andThen(locked.readRecord(db, key), (record = emptyRecord) => ({
-      done: removeFrom(record, { ...call, coordinator: locked }, target, removal),
-    })),
-  );
-  return andThen(removed, ({ done }) => done);
-}
-
-/** Contexts do not cover elements, so a collection gets an ordinary delete. */
-function removeFrom(
-  record: Record,
-  call: CommandContext,
-  target: DatabaseKey,
-  { deletion, context, contexts }: Removal,
-): MaybePromise<VisibleValue | undefined> {
-  if (holdsCollection(record)) {
-    return deleteWholeKey(call, target, deletion, contexts);
-  }
-  const siblings = record.siblings.filter(({ dot }) => coversDot(context, dot));
-  const current = visibleSibling({ vv: context, siblings }, wallMsOf(call));
-  return andThen(removeCovered(call, target, context), (newContext) => {
-    contexts.set(target, newContext);
-    return current;
-  });
 }

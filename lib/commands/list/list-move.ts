@@ -4,6 +4,7 @@
  * the item is requeued if the push fails or this node dies in between. A failure can therefore
  * leave the item in both lists, but cannot lose it.
  */
+
 import { mapKey } from '../../base/bytes.ts';
 import { Bulk, type Reply } from '../../redis/resp/reply.ts';
 import {
@@ -13,9 +14,8 @@ import {
   toBulkOrNull,
 } from '../collections/elements.ts';
 import type { CommandContext, Handler } from '../core/command.ts';
-import { createPeerSession } from '../forwarding/forwarded-batch.ts';
 import { argument, firstTwoKeys } from '../protocol/arguments.ts';
-import type { Session } from '../session/session.ts';
+import { Session } from '../session/session.ts';
 import { type ListEnd, moveItem, popItems, pushItems } from './list-operations.ts';
 
 export type ListEndsParser = (args: readonly Buffer[]) => readonly [from: ListEnd, to: ListEnd];
@@ -76,7 +76,14 @@ async function moveAcrossShards(
 
 /** Creates an internal session that holds the unacknowledged pop until the push has succeeded. */
 function createProxySession({ deps, session }: CommandContext): Session {
-  const proxy = createPeerSession(deps);
+  const proxy = new Session(
+    0,
+    session.address,
+    session.localAddress,
+    deps.system.clock.monotonicMs(),
+  );
+  proxy.authenticated = true;
+  proxy.defersDelivery = true;
   proxy.caller = session;
   proxy.db = session.db;
   proxy.r = session.r;

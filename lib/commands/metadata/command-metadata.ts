@@ -2,6 +2,7 @@
  * Describes commands without reference to how they are executed. Sessions and diagnostics depend on
  * these types; `command.ts` adds the handlers.
  */
+
 import type { PointLookupMode } from '../../storage/replica/point-lookup.ts';
 import { isKeyword } from '../protocol/arguments.ts';
 
@@ -64,19 +65,11 @@ export type CommandGroup =
  *   read       a quorum read
  *   overwrite  a blind write, which the coordinator stores without reading first
  *   change     a read-modify-write, which the coordinator runs in arrival order
- *   unit       a transaction, queued behind earlier ones and batched with other waiters
- *   edit       a `change` or `transaction`, queued behind other edits of the key (edit-queues.ts)
+ *   transaction a command that is forwarded whole, queued behind earlier ones and batched with other waiters
  *   context    DYN.PUT, DYN.DEL
  *   local      served by this node only
  */
-export type AccessPath =
-  | 'read'
-  | 'overwrite'
-  | 'change'
-  | 'transaction'
-  | 'edit'
-  | 'context'
-  | 'local';
+export type AccessPath = 'read' | 'overwrite' | 'change' | 'transaction' | 'context' | 'local';
 
 /**
  * Whether a pipelined request may start while earlier requests of its connection are in flight.

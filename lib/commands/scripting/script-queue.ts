@@ -1,8 +1,9 @@
 /**
- * Batches the scripts that one client pipelines in a ring, where every transaction costs messages
- * to other nodes. Scripts that arrive while one is in flight are queued, and then run in order as a
- * single transaction.
+ * Batches the scripts that one client pipelines in a ring, if they may use undeclared keys and so must
+ * run strictly in order. Scripts that arrive while one is in flight are queued, and then submitted as
+ * a single transaction.
  */
+
 import { hasCode, NotCoordinator } from '../../base/errors.ts';
 import {
   andThen,
@@ -11,18 +12,19 @@ import {
   type MaybePromise,
   runWithCallbacks,
 } from '../../base/maybe-promise.ts';
-import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
-import type { CommandContext, Handler } from '../core/command.ts';
-import { forwardBatch } from '../forwarding/forwarded-batch.ts';
-import { recordWriteForWait } from '../keyspace/key-effects.ts';
+import type { Reply } from '../../redis/resp/reply.ts';
+import type { CommandContext, CommandEntry, Handler } from '../core/command.ts';
+import { RemoteBatch } from '../forwarding/forwarded-batch.ts';
+import { largeRequestArguments } from '../metadata/command-metadata.ts';
 import { copyArguments } from '../protocol/arguments.ts';
-import { RelayedError } from '../protocol/errors.ts';
 import {
   atomicHandler,
   contextInTransaction,
   createTimeSlicedRunner,
   runHandlerCatchingErrors,
+  submitTransaction,
 } from '../transactions/atomic-handler.ts';
+import { usesOnlyDeclaredKeys } from './declared-keys.ts';
 
 /** Maximum number of pipelined scripts in one batch. Slow scripts end a batch early. */
 const maxBatchSize = 100;
@@ -56,10 +58,16 @@ export function createQueuedScriptHandler(
   crossShard: Handler,
 ): Handler {
   const handlers = { inside, alone: atomicHandler(inside, keysOf, crossShard) };
+  const independent = atomicHandler(inside, keysOf, crossShard, {
+    traits: { declaresAllKeys: true },
+  });
   return (call, args) => {
-    const { session, deps, txn, mustRunLocally } = call;
+    const { session, deps, txn } = call;
     const mayQueue = deps.cluster.isMultiNode && session.contexts === undefined;
-    if (txn !== undefined || mustRunLocally || !mayQueue) return handlers.alone(call, args);
+    if (txn !== undefined || !mayQueue) return handlers.alone(call, args);
+    const entry = call.canonicalCommands.find(args);
+    if (entry !== undefined && isIndependentScript(call, entry, args))
+      return independent(call, args);
     const queue = session.scripts instanceof ScriptQueue ? session.scripts : new ScriptQueue();
     session.scripts = queue;
     if (!queue.isRunning) return queue.begin(call, handlers.alone(call, args));
@@ -73,6 +81,21 @@ export function createQueuedScriptHandler(
       queuedAtMs,
     });
   };
+}
+
+/**
+ * True if a script in a ring can be ordered by its keys like any other command, so that its
+ * connection's commands on other keys need not wait for it.
+ */
+export function isIndependentScript(
+  call: CommandContext,
+  entry: CommandEntry,
+  args: readonly Buffer[],
+): boolean {
+  const { deps, session } = call;
+  if (!deps.cluster.isMultiNode || session.scripts?.isRunning === true) return false;
+  if (session.caching !== undefined || args.length > largeRequestArguments) return false;
+  return usesOnlyDeclaredKeys(call, entry, args);
 }
 
 class ScriptQueue {
@@ -150,31 +173,22 @@ function runBatch(
   const { db, r, w } = session;
   const alone = (): MaybePromise<readonly Reply[]> =>
     andThen(runOne(call, scripts[0], 'alone'), (reply) => [reply]);
-  if (scripts.length === 1 || !deps.cluster.members.allSupport('script-batches')) return alone();
-  const keys = scripts.flatMap((script) => script.keys);
-  const node = deps.keyspace.transactions.nodeFor(db, keys);
-  if (node === 'cross-shard') return alone();
-  if (node !== 'here') {
-    for (const key of keys) recordWriteForWait(call, db, key);
-    const commands = scripts.map(({ args }) => args);
-    return andThen(forwardBatch(call, node, { watched: [], commands, mayStop: true }), (reply) => {
-      if (reply instanceof ErrorReply) throw new RelayedError(reply);
-      return Array.isArray(reply) ? reply : scripts.map(() => reply);
-    });
-  }
-  const needs = { keys: keys.map((key) => ({ db, key })), r, w, recipient: session };
-  const withinTimeSlice = createTimeSlicedRunner(deps.system, scripts);
-  return deps.keyspace.transactions.run(
-    needs,
-    (unit) => {
-      const inside = contextInTransaction(call, unit);
-      return withinTimeSlice((script) => {
-        unit.nextCommand();
-        return unit.once(() => runOne(inside, script, 'inside'));
-      });
-    },
-    alone,
+  if (scripts.length === 1) return alone();
+  const keys = scripts.flatMap((script) => script.keys.map((key) => ({ db, key })));
+  const remote = new RemoteBatch<readonly Reply[]>(
+    call,
+    () => ({ watched: [], commands: scripts.map(({ args }) => args), mayStop: true }),
+    (reply) => (Array.isArray(reply) ? reply : scripts.map(() => reply)),
   );
+  const withinTimeSlice = createTimeSlicedRunner(deps.system, scripts);
+  const options = { keys, r, w, recipient: session, remote, otherwise: alone };
+  return submitTransaction(call, options, (txn) => {
+    const inside = contextInTransaction(call, txn);
+    return withinTimeSlice((script) => {
+      txn.nextCommand();
+      return txn.once(() => runOne(inside, script, 'inside'));
+    });
+  });
 }
 
 function runOne(

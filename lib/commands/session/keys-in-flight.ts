@@ -10,8 +10,10 @@
  *
  * Keys are compared by hash. A collision only causes unnecessary waiting.
  */
+
 import { ChainedHashTable, type HashTableItem } from '../../base/chained-hash-table.ts';
 import { addListener, Deferred, type Listener } from '../../base/maybe-promise.ts';
+import { slotOf } from '../../model/ring/slots.ts';
 import type { AccessPath } from '../metadata/command-metadata.ts';
 
 /** Commands with the same access path and routing version cannot overtake each other. */
@@ -19,6 +21,20 @@ export interface CommandRoute {
   readonly path: AccessPath;
   /** See `ClusterDeps.routingVersion`. */
   readonly routingVersion: number;
+  /** True for a write to several slots. Its route depends on all of them, so it shares it with none. */
+  readonly isUnique?: boolean;
+}
+
+export function routeOf(
+  path: AccessPath,
+  keys: readonly Buffer[],
+  routingVersion: number,
+): CommandRoute {
+  const [first] = keys;
+  const slot =
+    path !== 'read' && first !== undefined && keys.length > 1 ? slotOf(first) : undefined;
+  const isUnique = slot !== undefined && keys.some((key) => slotOf(key) !== slot);
+  return { path, routingVersion, isUnique };
 }
 
 /**
@@ -70,7 +86,8 @@ class InFlightGroup implements HashTableItem<InFlightGroup>, Listener<unknown> {
     return this.#drained;
   }
 
-  hasRoute({ path, routingVersion }: CommandRoute): boolean {
+  hasRoute({ path, routingVersion, isUnique }: CommandRoute): boolean {
+    if (isUnique === true || this.route.isUnique === true) return false;
     return path === this.route.path && routingVersion === this.route.routingVersion;
   }
 
@@ -154,8 +171,8 @@ export class KeysInFlight {
 
   /** Charges a command's argument count against the in-flight limit until its reply is ready. */
   addWeight(path: AccessPath, argumentCount: number, reply: PromiseLike<unknown>): void {
-    const mayBeTransaction = path === 'transaction' || path === 'edit';
-    const weight = mayBeTransaction ? Math.max(argumentCount, minTransactionWeight) : argumentCount;
+    const weight =
+      path === 'transaction' ? Math.max(argumentCount, minTransactionWeight) : argumentCount;
     if (weight <= maxCheapArguments) return;
     this.#argumentCount += weight;
     const end = (): void => {

@@ -101,8 +101,6 @@ export class Session implements PopRecipient {
   queueFailed = false;
   /** The approximate memory of the queue, limited by client-query-buffer-limit. */
   queuedBytes = 0;
-  /** If true, EXEC runs only as many queued commands as fit into one time slice. */
-  allowPartialExec = false;
   /** The keys under WATCH, indexed by `databaseKeyId`. */
   watched = new Map<string, WatchedKey>();
 
@@ -126,13 +124,10 @@ export class Session implements PopRecipient {
   /** For an internal session, such as a script's, the client session that it acts for. */
   caller: Session | undefined;
 
-  /** Total size of this connection's queued string edits, such as APPEND (edit-queues.ts). */
-  editBytes = 0;
-
   /** Keys of the commands in flight. Used only in a multi-node ring. */
   inFlight: KeysInFlight | undefined;
   /** The queue of pipelined scripts. Used only in a multi-node ring. */
-  scripts: { readonly isOpen: boolean } | undefined;
+  scripts: { readonly isOpen: boolean; readonly isRunning: boolean } | undefined;
   /** Keys that this connection has written, for WAIT. Used only in a multi-node ring. */
   written: WrittenKeys | undefined;
 
@@ -143,6 +138,8 @@ export class Session implements PopRecipient {
   unackedPops: UnackedPop[] | undefined;
   /** True if the client is connected to another node, which forwarded its commands. */
   isRemote = false;
+  /** See `PopRecipient`. */
+  defersDelivery = false;
   /**
    * True if the forwarding node handles statistics, the slow log and MONITOR for these commands.
    */

@@ -20,7 +20,7 @@ import {
   parseInt64Argument,
   parseIntegerInRange,
 } from '../protocol/arguments.ts';
-import { atomicOnlyHandler } from '../transactions/atomic-handler.ts';
+import { createCrossShardRejection, noCommonOwnerError } from '../transactions/cross-shard.ts';
 import {
   applyOverflowMode,
   type BitFieldType,
@@ -29,7 +29,7 @@ import {
   writeBitField,
 } from './bit-fields.ts';
 import { invalidBitOffsetError, parseBitOffset } from './bit-offsets.ts';
-import { viaEditQueue } from './edit-queues.ts';
+import { stringEdit } from './string-edits.ts';
 
 const invalidTypeError =
   'ERR Invalid bitfield type. Use something like i16 u8. ' +
@@ -199,7 +199,7 @@ export const bitFieldCommands: readonly Command[] = [
       'key [GET encoding offset | [OVERFLOW <WRAP | SAT | FAIL>] <SET encoding offset value | ' +
       'INCRBY encoding offset increment> [GET encoding offset | [OVERFLOW <WRAP | SAT | FAIL>] ' +
       '<SET encoding offset value | INCRBY encoding offset increment> ...]]',
-    ...viaEditQueue(atomicOnlyHandler(bitfield, firstKey)),
+    ...stringEdit(bitfield, createCrossShardRejection(firstKey, noCommonOwnerError('command'))),
   },
   {
     ...onKey,

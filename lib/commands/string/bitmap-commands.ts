@@ -2,6 +2,7 @@
  * Bitmap commands. Bit 0 is the most significant bit of byte 0, and a missing key reads as all
  * zeros.
  */
+
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { andThen, mapResult } from '../../base/maybe-promise.ts';
 import type { Command, Handler } from '../core/command.ts';
@@ -17,7 +18,7 @@ import { bitFieldCommands, setBitInTransaction } from './bit-field-commands.ts';
 import { parseBitOffset } from './bit-offsets.ts';
 import { bitAt, countBits, findBit } from './bit-ranges.ts';
 import { bitopCommands } from './bitop.ts';
-import { viaEditQueue } from './edit-queues.ts';
+import { stringEdit } from './string-edits.ts';
 
 const invalidBitError = 'ERR bit is not an integer or out of range';
 
@@ -108,7 +109,7 @@ export const bitmapCommands: readonly Command[] = [
     since: '2.2.0',
     summary: 'Sets or clears the bit at offset in the string value stored at key',
     syntax: 'key offset value',
-    ...viaEditQueue(setbit),
+    ...stringEdit(setbit),
   },
   {
     ...onKey,

@@ -3,19 +3,14 @@
 import { RedisError } from '../../base/errors.ts';
 import { hashableKey } from '../../base/hashable.ts';
 import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
-import { ok, type Reply } from '../../redis/resp/reply.ts';
+import { ok } from '../../redis/resp/reply.ts';
 import type { Command, CommandContext, Handler } from '../core/command.ts';
 import { peekKey, updateKey } from '../keyspace/access.ts';
 import { readEach, writeEach } from '../keyspace/fan-out.ts';
-import {
-  allArgumentKeys,
-  alternateArgumentKeys,
-  largeRequestArguments,
-} from '../metadata/command-metadata.ts';
-import { argument, retainArguments } from '../protocol/arguments.ts';
+import { allArgumentKeys, alternateArgumentKeys } from '../metadata/command-metadata.ts';
+import { argument } from '../protocol/arguments.ts';
 import { wrongArgumentCount } from '../protocol/errors.ts';
-import { atomicHandler, forwardCommand } from '../transactions/atomic-handler.ts';
-import { noCommonOwnerError, throwCrossShardError } from '../transactions/cross-shard.ts';
+import { atomicOnlyHandler } from '../transactions/atomic-handler.ts';
 import { mget } from './mget.ts';
 
 function exists(call: CommandContext, key: Buffer): MaybePromise<boolean> {
@@ -64,46 +59,6 @@ const msetnx: Handler = (call, args) => {
   );
 };
 
-/**
- * Fallback for when MSETNX cannot run as a transaction. It is rejected unless a single node
- * coordinates all keys.
- */
-const msetnxFallback: Handler = (call, args) => {
-  const { keys } = parsePairs(args, 'msetnx');
-  const { db } = call.session;
-  const target = call.mustRunLocally ? 'here' : call.coordinator.coordinatorOf(db, keys);
-  if (target === 'here') return msetnxUnderLock(call, retainArguments(args));
-  if (target === 'cross-shard') {
-    return throwCrossShardError(
-      call,
-      keys.map((key) => ({ db, key })),
-      noCommonOwnerError('command'),
-    );
-  }
-  return forwardCommand(call, target, args, keys);
-};
-
-/**
- * Checks and writes all keys under slot locks. The locks are released once the writes have started,
- * without waiting for the disk. A large request starts its writes in slices, so it holds the locks
- * until they are committed.
- */
-function msetnxUnderLock(call: CommandContext, args: readonly Buffer[]): MaybePromise<Reply> {
-  const { keys, values } = parsePairs(args, 'msetnx');
-  const started = call.coordinator.exclusive(call.session.db, keys, (inside) => {
-    const lockedCall = { ...call, coordinator: inside };
-    return andThen(
-      readEach(lockedCall, keys, (key) => exists(lockedCall, key)),
-      (found) => {
-        const free = !found.includes(true);
-        const outcome = { free, done: free ? setEach(lockedCall, keys, values) : undefined };
-        return args.length > largeRequestArguments ? andThen(outcome.done, () => outcome) : outcome;
-      },
-    );
-  });
-  return andThen(started, ({ free, done }) => andThen(done, () => (free ? 1 : 0)));
-}
-
 const onKeys = { group: 'string', overlaps: true } as const;
 const write = ['write', 'denyoom'] as const;
 
@@ -140,6 +95,6 @@ export const multiKeyStringCommands: readonly Command[] = [
     since: '1.0.1',
     summary: 'Set multiple keys to multiple values, only if none of the keys exist',
     syntax: 'key value [key value ...]',
-    handler: atomicHandler(msetnx, (args) => parsePairs(args, 'msetnx').keys, msetnxFallback),
+    handler: atomicOnlyHandler(msetnx, (args) => parsePairs(args, 'msetnx').keys),
   },
 ];

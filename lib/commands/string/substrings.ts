@@ -1,4 +1,5 @@
 /** Substring commands: APPEND, STRLEN, GETRANGE, SETRANGE and LCS. */
+
 import { emptyBytes, pooledCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { andThen, mapResult } from '../../base/maybe-promise.ts';
@@ -10,8 +11,8 @@ import { isCollection, lookUpAny, lookUpString, updateKey } from '../keyspace/ac
 import { readEach } from '../keyspace/fan-out.ts';
 import { firstArgumentKey, firstTwoArgumentKeys } from '../metadata/command-metadata.ts';
 import { argument, OptionReader, parseClampedInteger } from '../protocol/arguments.ts';
-import { viaEditQueue } from './edit-queues.ts';
 import { lcsTableBytes, longestCommonSubsequence } from './lcs.ts';
+import { stringEdit } from './string-edits.ts';
 
 const append: Handler = (call, args) =>
   mapResult(
@@ -128,7 +129,7 @@ export const substringCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Append a value to a key',
     syntax: 'key value',
-    ...viaEditQueue(append),
+    ...stringEdit(append),
   },
   {
     ...onKey,
@@ -168,7 +169,7 @@ export const substringCommands: readonly Command[] = [
     since: '2.2.0',
     summary: 'Overwrite part of a string at key starting at the specified offset',
     syntax: 'key offset value',
-    ...viaEditQueue(setrange),
+    ...stringEdit(setrange),
   },
   {
     ...onKey,

@@ -3,23 +3,21 @@
  * RENAME or MSETNX. They run as a transaction on a node that can update all their keys. If there is
  * no such node, the `crossShard` fallback runs instead.
  */
+
 import { assert } from '../../base/assert.ts';
-import {
-  andThen,
-  isExpected,
-  isPromise,
-  type MaybePromise,
-  mapResult,
-} from '../../base/maybe-promise.ts';
+import { pooledCopy } from '../../base/bytes.ts';
+import { isExpected, isPromise, type MaybePromise, mapResult } from '../../base/maybe-promise.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
-import { maxReroutes } from '../../cluster/leadership/leadership.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
-import type { PeerRef } from '../../replication/coordinator/common/coordinator.ts';
+import type {
+  TransactionOptions,
+  TransactionTraits,
+} from '../../replication/transactions/transaction.ts';
 import { notLoaded, type Transaction } from '../../replication/transactions/transaction.ts';
 import type { PointLookupMode } from '../../storage/replica/point-lookup.ts';
 import type { CommandContext, CommandEntry, Handler, QueuedCommand } from '../core/command.ts';
-import { forwardBatch } from '../forwarding/forwarded-batch.ts';
-import { recordWriteForWait } from '../keyspace/key-effects.ts';
+import type { Batch } from '../forwarding/forwarded-batch.ts';
+import { RemoteBatch } from '../forwarding/forwarded-batch.ts';
 import { copyArguments } from '../protocol/arguments.ts';
 import { RelayedError, toErrorReply } from '../protocol/errors.ts';
 import type { Session } from '../session/session.ts';
@@ -43,14 +41,12 @@ export function contextInTransaction(
     commands: call.commands,
     canonicalCommands: call.canonicalCommands,
     pause: call.pause,
-    editScheduler: call.editScheduler,
     scripts: call.scripts,
     functions: call.functions,
     notifier: call.notifier,
     diagnostics: call.diagnostics,
     batched: true,
     txn,
-    mustRunLocally: call.mustRunLocally,
   };
 }
 
@@ -157,6 +153,7 @@ export interface AtomicHandlerOptions {
    * tracks them.
    */
   readonly isForwardable?: boolean;
+  readonly traits?: TransactionTraits;
 }
 
 /**
@@ -168,48 +165,62 @@ export function atomicHandler(
   handler: Handler,
   keysOf: (args: readonly Buffer[]) => readonly Buffer[],
   crossShard: Handler = handler,
-  { looksUp, targetOf, isForwardable }: AtomicHandlerOptions = {},
+  { looksUp, targetOf, isForwardable, traits }: AtomicHandlerOptions = {},
 ): Handler {
-  const run = (
-    call: CommandContext,
-    args: readonly Buffer[],
-    reroutesLeft: number,
-  ): MaybePromise<Reply> => {
-    if (call.txn !== undefined) return handler(call, args);
+  const submit: Handler = (call, borrowedArgs) => {
+    let args = borrowedArgs;
     const { session, deps } = call;
-    const { db, contexts } = session;
+    const { db, r, w, contexts } = session;
     const keys = keysOf(args);
-    const node = deps.keyspace.transactions.nodeFor(db, keys, targetOf?.(args));
-    // The fallback spans several ticks, so the borrowed arguments must be copied.
-    if (node === 'cross-shard') return crossShard(call, copyArguments(args));
-    if (node !== 'here' && !call.mustRunLocally) {
-      if (contexts === undefined) return forwardCommand(call, node, args, keys);
-      if (!deps.keyspace.transactions.mayRunHere(db, keys)) {
-        return isForwardable
-          ? forwardCommand(call, node, args, keys)
-          : crossShard(call, copyArguments(args));
-      }
-    }
-    let retainedArgs = args;
-    const { r, w } = session;
-    const ignoresValue = targetOf && new BlindWrites(db, () => asQueue(call, retainedArgs)).ignores;
-    const named = keys.map((key) => ({ db, key }));
-    const needs = { keys: named, r, w, looksUp, ignoresValue, recipient: session };
-    const result = deps.keyspace.transactions.run(
-      needs,
-      (txn) =>
-        withForkedContexts(session, txn, () =>
-          txn.once(() => handler(contextInTransaction(call, txn), retainedArgs)),
-        ),
-      reroutesLeft > 0 && !call.mustRunLocally
-        ? () => run(call, retainedArgs, reroutesLeft - 1)
-        : undefined,
+    const mayForward =
+      contexts === undefined || (isForwardable && !deps.keyspace.transactions.mayRunHere(db, keys));
+    const batch = (): Batch => ({ watched: [], commands: [args], isCounted: true });
+    const options: TransactionOptions<Reply> = {
+      keys: keys.map((key) => ({ db, key })),
+      r,
+      w,
+      looksUp,
+      ignoresValue: targetOf && new BlindWrites(db, () => asQueue(call, args)).ignores,
+      recipient: session,
+      isReadOnly: call.canonicalCommands.find(args)?.mayWrite === false,
+      traits,
+      remote: mayForward ? new RemoteBatch(call, batch, unwrapSingleReply) : undefined,
+      target: targetOf && pooledCopy(targetOf(args)),
+      otherwise: () => crossShard(call, copyArguments(args)),
+    };
+    const result = submitTransaction(call, options, (txn) =>
+      withForkedContexts(session, txn, () =>
+        txn.once(() => handler(contextInTransaction(call, txn), args)),
+      ),
     );
-    // Until it has executed, the transaction may restart after the request buffer has been reused.
-    if (isPromise(result) && !isExpected(result)) retainedArgs = copyArguments(args);
+    // Until it has executed, the transaction may run after the request buffer has been reused.
+    if (isPromise(result) && !isExpected(result)) args = copyArguments(args);
     return result;
   };
-  return (call, args) => run(call, args, maxReroutes);
+  return (call, args) => (call.txn === undefined ? submit(call, args) : handler(call, args));
+}
+
+/**
+ * Passes a transaction to the write pipeline. One that will run on another node first waits for the
+ * messages that this node has published, because its own messages would otherwise overtake them.
+ */
+export function submitTransaction<T>(
+  { deps }: CommandContext,
+  options: TransactionOptions<T>,
+  body: (txn: Transaction) => T,
+): MaybePromise<T> {
+  const { transactions } = deps.keyspace;
+  const published = options.remote && deps.connections.pubsub.settled();
+  if (
+    !isPromise(published) ||
+    transactions.nodeFor(
+      0,
+      options.keys.map(({ key }) => key),
+    ) === 'here'
+  )
+    return transactions.run(options, body);
+  const keys = options.keys.map(({ db, key }) => ({ db, key: pooledCopy(key) }));
+  return published.then(() => transactions.run({ ...options, keys }, body));
 }
 
 function asQueue(
@@ -231,24 +242,8 @@ export function atomicOnlyHandler(
   return atomicHandler(handler, keysOf, crossShard, { looksUp, isForwardable: true });
 }
 
-/** Forwards a single command to a peer. `keys` are the command's keys. */
-export function forwardCommand(
-  call: CommandContext,
-  peer: PeerRef,
-  args: readonly Buffer[],
-  keys: readonly Buffer[],
-): MaybePromise<Reply> {
-  const onlyReads = call.canonicalCommands.find(args)?.mayWrite === false;
-  if (!onlyReads) for (const key of keys) recordWriteForWait(call, call.session.db, key);
-  return andThen(
-    forwardBatch(call, peer, { watched: [], commands: [args], isCounted: true }),
-    unwrapSingleReply,
-  );
-}
-
-/** Unwraps the reply of a single-command batch. Throws if the batch or the command failed. */
+/** Unwraps the reply of a single-command batch. Throws if the command failed. */
 function unwrapSingleReply(reply: Reply): Reply {
-  if (reply instanceof ErrorReply) throw new RelayedError(reply);
   if (!Array.isArray(reply)) return reply;
   const [only = null]: readonly Reply[] = reply;
   if (only instanceof ErrorReply) throw new RelayedError(only);

@@ -2,6 +2,7 @@
  * Errors for commands whose keys must be updated atomically when no node can do so. The condition
  * is permanent if the keys have no common owner, and temporary if their common owners are down.
  */
+
 import { RedisError } from '../../base/errors.ts';
 import type { DatabaseKey } from '../../replication/transactions/transaction.ts';
 import type { CommandContext, Handler, QueuedCommand } from '../core/command.ts';
@@ -49,10 +50,7 @@ export function requireLiveOwners(call: CommandContext, queue: readonly QueuedCo
  * True if all owners of any of the keys are down. Always false if the ring does not support
  * transactions.
  */
-export function anyKeyLacksLiveOwner(
-  { deps, session }: CommandContext,
-  keys: readonly Buffer[],
-): boolean {
+function anyKeyLacksLiveOwner({ deps, session }: CommandContext, keys: readonly Buffer[]): boolean {
   if (!deps.cluster.members.allSupport('transactions')) return false;
   return keys.some(
     (key) => deps.keyspace.transactions.nodeFor(session.db, [key]) === 'cross-shard',

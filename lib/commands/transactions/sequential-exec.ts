@@ -2,6 +2,7 @@
  * Runs the commands of an EXEC that cannot be atomic. Its writes are started together, so that they
  * share a commit.
  */
+
 import { andThen, isPromise, type MaybePromise } from '../../base/maybe-promise.ts';
 import { yieldToEventLoop } from '../../base/runtime/time-slicing.ts';
 import {
@@ -14,7 +15,7 @@ import {
 } from '../../redis/resp/reply.ts';
 import type { CommandContext, QueuedCommand } from '../core/command.ts';
 import { ReplyBudget } from '../core/reply-budget.ts';
-import { KeysInFlight } from '../session/keys-in-flight.ts';
+import { KeysInFlight, routeOf } from '../session/keys-in-flight.ts';
 import type { WatchedKey } from '../session/session.ts';
 import { watchedKeysChanged } from './key-versions.ts';
 
@@ -58,8 +59,8 @@ async function start(
       await Promise.all(pending);
       pending = [];
     }
-    const route = { path: entry.pathOf(args), routingVersion: deps.cluster.routingVersion() };
     const keys = entry.keysOf(args);
+    const route = routeOf(entry.pathOf(args), keys, deps.cluster.routingVersion());
     const barrier = overlaps ? inFlight?.barrierFor(route, keys) : undefined;
     // Wait here, so that nothing after the batch starts until all of its commands have started.
     if (barrier !== undefined) await barrier;

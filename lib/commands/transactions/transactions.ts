@@ -1,15 +1,13 @@
 /**
  * MULTI, EXEC, DISCARD, WATCH and UNWATCH. The dispatcher queues the commands, and EXEC runs them
- * as one batch (exec-routing.ts). WATCH records each key's version. EXEC reads the versions again inside
+ * as one batch (exec.ts). WATCH records each key's version. EXEC reads the versions again inside
  * the transaction and aborts if any has changed.
  */
 
-import { fastFlatMap } from '../../base/arrays.ts';
 import { assert } from '../../base/assert.ts';
 import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
-import { maxReroutes } from '../../cluster/leadership/leadership.ts';
 import { ErrorReply, ok, type Reply } from '../../redis/resp/reply.ts';
 import { databaseKeyId } from '../../replication/transactions/transaction.ts';
 import { logAclDenial } from '../acl/denials.ts';
@@ -21,7 +19,7 @@ import { readEach } from '../keyspace/fan-out.ts';
 import { execAbortError } from '../protocol/errors.ts';
 import { withMessagesDeferred } from '../pubsub/subscription-state.ts';
 import type { Session } from '../session/session.ts';
-import { routeExec } from './exec-routing.ts';
+import { runExec } from './exec.ts';
 import { currentKeyVersion } from './key-versions.ts';
 
 /** Maximum number of keys that one connection may watch. */
@@ -78,23 +76,18 @@ function unwatch({ session }: CommandContext): Reply {
 
 function exec(call: CommandContext): MaybePromise<Reply> {
   const { session } = call;
-  const { db, queue, queueFailed } = session;
+  const { queue, queueFailed } = session;
   if (queue === undefined) throw new RedisError('ERR EXEC without MULTI');
   const watched = session.watched.size === 0 ? [] : [...session.watched.values()];
   resetMultiState(session);
   if (queueFailed) throw new RedisError(execAbortError);
   assert(queue.every(isExecutable), 'queued commands must come from a command index');
-  // Skip the capability check for a single forwarded command, because no other command depends on
-  // it.
-  if (!call.mustRunLocally || queue.length > 1) requireMembersSupport(call.deps.cluster, queue);
+  requireMembersSupport(call.deps.cluster, queue);
   const run = (allowed: readonly QueuedCommand[]): MaybePromise<Reply> => {
-    const used = fastFlatMap(allowed, ({ entry, args }) => entry.keysOf(args));
-    const batch = { db, watched, queue: allowed, used };
-    const reroutes = call.mustRunLocally ? 0 : maxReroutes;
-    if (!allowed.some(changesSubscriptions)) return routeExec(call, batch, reroutes);
-    return withMessagesDeferred(call, () => routeExec(call, batch, reroutes));
+    if (!allowed.some(changesSubscriptions)) return runExec(call, watched, allowed);
+    return withMessagesDeferred(call, () => runExec(call, watched, allowed));
   };
-  const skipsAclCheck = call.mustRunLocally || session.user?.restrictions === undefined;
+  const skipsAclCheck = session.user?.restrictions === undefined;
   return skipsAclCheck ? run(queue) : runAllowed(call, queue, run);
 }
 

@@ -15,6 +15,7 @@
  * and the same snapshot scan rebuilds both. After an unclean shutdown or a failed commit they are
  * not `complete`, and are not used until that scan finishes.
  */
+
 import { assert } from '../../base/assert.ts';
 import { type Hash64, halfSipHash64 } from '../../base/keyed-hash.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
@@ -116,6 +117,14 @@ export class MerkleTrees implements RecordObserver {
   #applyPending(): void {
     if (this.#recountLeaves === undefined) this.#pending.drainTo(this.#leaves);
     else this.#pending.drainTo(this.#leaves, this.#recountLeaves);
+  }
+
+  /** Reads one leaf of one database into `target`. */
+  readLeaf(db: number, leaf: number, target: Hash64): void {
+    this.#applyPending();
+    const leaves = this.#leaves.get(db);
+    target.low = leaves?.[leaf * 2] ?? 0;
+    target.high = leaves?.[leaf * 2 + 1] ?? 0;
   }
 
   flushed(dbs: readonly number[]): void {

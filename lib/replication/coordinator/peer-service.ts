@@ -1,14 +1,13 @@
 /**
- * Handles requests from peers: stores replicated records, serves reads and coordinates forwarded
- * writes. If a message carries a newer flush timestamp, the handler applies that flush first
- * (rule: flush by timestamp).
+ * Handles reads and single replicated records from peers. If a message carries a newer flush
+ * timestamp, the handler applies that flush first (rule: flush by timestamp).
  */
+
 import { emptyBytes } from '../../base/bytes.ts';
 import { andThen } from '../../base/maybe-promise.ts';
 import type { PeerId, PeerRequestHandler } from '../../cluster/transport/transport.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import { coordinatorKinds } from './common/peer-kinds.ts';
-import type { SlotLocks } from './common/slot-locks.ts';
 import { localKeyReport } from './explain.ts';
 import type { ElementServiceDeps } from './reads/element-service.ts';
 import { ElementService } from './reads/element-service.ts';
@@ -26,16 +25,11 @@ import {
   scanLocalPage,
 } from './ring-scan.ts';
 import { encodeLocalSlotHashes } from './slot-replica-count.ts';
-import { handleForwardBatch } from './writes/batched-forwards.ts';
-import type { ForwardServiceDeps } from './writes/forward-service.ts';
-import { ForwardService } from './writes/forward-service.ts';
 import type { ReplicaWriteServiceDeps } from './writes/replica-write-service.ts';
 import { ReplicaWriteService } from './writes/replica-write-service.ts';
-import type { WriteCoordinator } from './writes/write-coordinator.ts';
 
 interface PeerServiceDeps
   extends RingScanDeps,
-    ForwardServiceDeps,
     ReplicaWriteServiceDeps,
     ReadServiceDeps,
     ElementServiceDeps {
@@ -52,19 +46,11 @@ export interface PeerRequestGuard {
 
 export class PeerService {
   readonly #deps: PeerServiceDeps;
-  readonly #forwards: ForwardService;
   readonly #checkAllowed: PeerRequestGuard['checkAllowed'];
 
-  /** Forwarded writes wait on `locks`, so they cannot interleave with a local EXEC. */
-  constructor(
-    deps: PeerServiceDeps,
-    writes: WriteCoordinator,
-    locks: SlotLocks,
-    guard: PeerRequestGuard,
-  ) {
+  constructor(deps: PeerServiceDeps, guard: PeerRequestGuard) {
     this.#deps = deps;
     this.#checkAllowed = guard.checkAllowed;
-    this.#forwards = new ForwardService(deps, writes, locks);
   }
 
   /** Registers the message handlers. */
@@ -74,16 +60,9 @@ export class PeerService {
     const reads = new ReadService(this.#deps);
     const elements = new ElementService(this.#deps);
     this.#handle(coordinatorKinds.replicate, 'keep', (request) => copies.replicate(request));
-    this.#handle(coordinatorKinds.replicateAll, 'keep', (request) => copies.replicateAll(request));
     this.#handle(coordinatorKinds.hint, 'keep', (request) => copies.hint(request));
     this.#handle(coordinatorKinds.read, 'read', ({ body }) => reads.read(body));
     this.#handle(coordinatorKinds.compare, 'read', ({ body }) => reads.compare(body));
-    this.#handle(coordinatorKinds.forward, 'coordinate', (request) =>
-      this.#forwards.execute(request),
-    );
-    this.#handle(coordinatorKinds.forwardAll, 'coordinate', (request) =>
-      handleForwardBatch(request.body, (body) => this.#forwards.execute(request, body)),
-    );
     this.#handle(coordinatorKinds.scan, 'read', ({ body }) =>
       scanLocalPage(this.#deps, decodeScan(body)).then(encodeScanPage),
     );

@@ -1,24 +1,17 @@
-/**
- * The coordinator of a multi-node ring. Any node accepts any request (Dynamo 4.4) and coordinates
- * reads itself. All writes to a key go through one coordinator (`routes.ts`), at most one
- * forwarding hop away.
- */
-import type { RedisError } from '../../base/errors.ts';
-import { hasCode, NotCoordinator } from '../../base/errors.ts';
-import { andThen, type Deferred, isPromise, type MaybePromise } from '../../base/maybe-promise.ts';
+/** Reads in a multi-node ring. Any node accepts any read and coordinates it itself (Dynamo 4.4). */
+
+import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import type { WaitTracker } from '../../base/runtime/wait-tracker.ts';
-import type { InFlight, OperationCohort } from '../../cluster/leadership/in-flight.ts';
-import { maxReroutes } from '../../cluster/leadership/leadership.ts';
+import type { InFlight } from '../../cluster/leadership/in-flight.ts';
 import type { FailedPeerDrain } from '../../cluster/leadership/peer-drain.ts';
-import type { RerouteQueue, RerouteTicket } from '../../cluster/leadership/reroute-queue.ts';
+import type { RerouteQueue } from '../../cluster/leadership/reroute-queue.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import type { Record } from '../../model/causal/record.ts';
-import type { VersionVector } from '../../model/causal/version-vector.ts';
-import type { Update, VisibleValue } from '../../model/strings/update.ts';
+import type { VisibleValue } from '../../model/strings/update.ts';
 import type { Element } from '../../storage/engine/element-keys.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { KeyLocator, RecordKey } from '../../storage/records/record-key.ts';
@@ -26,19 +19,15 @@ import type { HintStore } from '../../storage/replica/hint-store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import { clusterDatabase } from '../../storage/replica/rows/slot-counts.ts';
 import type { KeyScanner } from '../../storage/replica/scanner.ts';
-import { copyPutRequest, copyUpdate } from './common/borrowed.ts';
 import type {
-  Coordinator,
   DatabaseCounts,
   KeyExplanation,
   KeyScanPage,
   KeysCoordinator,
+  KeyspaceReader,
   KeyspaceScope,
   PlainReadOptions,
-  PutRequest,
   ReadOptions,
-  UpdateResult,
-  WriteOptions,
 } from './common/coordinator.ts';
 import type { DamageTracker } from './common/damage-tracker.ts';
 import type {
@@ -50,28 +39,17 @@ import type {
 } from './common/deps.ts';
 import type { ExpiryBarrier } from './common/expiry-barrier.ts';
 import type { OperationCounts } from './common/operation-counts.ts';
-import { isCoordinatedHere, ownerRoutes, sloppyRoutes } from './common/routes.ts';
+import { ownerRoutes } from './common/routes.ts';
 import type { Throttle } from './common/throttle.ts';
 import type { TimeoutQueue } from './common/timeout-queue.ts';
 import type { UnreplicatedTransactions } from './common/unreplicated-transactions.ts';
-import { isBlindSet } from './common/update-core.ts';
 import { explainKey } from './explain.ts';
 import { countKeyReplicas } from './key-replica-count.ts';
 import type { MasterSlots } from './master-slots.ts';
-import { countSiblings, type DigestReads, resolveVisibleValue } from './reads/digest-reads.ts';
-import { QuorumRead } from './reads/quorum-read.ts';
+import { countSiblings, type DigestReads } from './reads/digest-reads.ts';
 import { flushRing } from './ring-flush.ts';
 import { countRingKeys, randomKeyOfRing, scanRing } from './ring-scan.ts';
 import { countSlotReplicas } from './slot-replica-count.ts';
-import { BatchedForwards } from './writes/batched-forwards.ts';
-import {
-  type ForwardPlan,
-  forwardWrite,
-  preferUncertainError,
-  RerouteRequired,
-} from './writes/forward.ts';
-import { decodeUpdateResult, decodeVersionVector } from './writes/forward-messages.ts';
-import type { WriteCoordinator, WriteQuorumOptions } from './writes/write-coordinator.ts';
 
 export interface RingCoordinatorDeps {
   readonly system: System;
@@ -105,6 +83,8 @@ export interface RingCoordinatorDeps {
    * (`retirement.ts`).
    */
   readonly decisions: InFlight;
+  /** The forwarded requests in flight, both sent and received. See `LeadershipDeps`. */
+  readonly forwardedTransactions: InFlight;
   readonly unreplicated: UnreplicatedTransactions;
   readonly lastMessages: Pick<FailedPeerDrain, 'hasRecentDisconnect' | 'allDrained'>;
   /** Reports which other members act as coordinators. */
@@ -120,12 +100,8 @@ export interface RingCoordinatorDeps {
 }
 
 export interface RingCoordinatorOptions {
-  /**
-   * True for the coordinator used inside EXEC. Its reads see writes of the previous batch that are
-   * still in flight, and a plain SET is not retried on the next owner if its coordinator stops
-   * responding.
-   */
-  readonly isBatched: boolean;
+  /** True for reads that are part of an admitted command, which could deadlock in the throttle. */
+  readonly isNested: boolean;
   /**
    * In Redis Cluster mode, restricts scans and counts to this node's slots. Otherwise they cover
    * the ring.
@@ -133,48 +109,14 @@ export interface RingCoordinatorOptions {
   readonly masterSlots?: MasterSlots | undefined;
 }
 
-interface Attempt {
-  /** True if the write may be rerouted when its coordinator steps down; see `RerouteRequired`. */
-  readonly mayReroute: boolean;
-  /** Arrival time of the request, on the monotonic clock. */
-  readonly sinceMs: number;
-  /** The group of in-flight operations in which the write is counted; see `ForwardPlan`. */
-  readonly cohort?: OperationCohort | undefined;
-}
-
-type StartWrite<T> = (attempt: Attempt) => MaybePromise<T>;
-
-/** The state of a client write across its attempts. */
-interface Write<T> {
-  readonly ticket: RerouteTicket;
-  readonly recordKey: RecordKey;
-  readonly start: StartWrite<T>;
-  /** Number of times that the write may still be rerouted. */
-  reroutesLeft: number;
-  /**
-   * True if the write has reached the throttle before, so it must go ahead of later writes queued
-   * there.
-   */
-  reachedThrottle: boolean;
-}
-
-export class RingCoordinator implements Coordinator {
+export class RingCoordinator implements KeyspaceReader {
   readonly #deps: RingCoordinatorDeps;
-  readonly #writes: WriteCoordinator;
   readonly #options: RingCoordinatorOptions;
   readonly #reads: DigestReads;
-  readonly #forwards: BatchedForwards;
 
-  constructor(
-    deps: RingCoordinatorDeps,
-    here: WriteCoordinator,
-    reads: DigestReads,
-    options: RingCoordinatorOptions,
-  ) {
+  constructor(deps: RingCoordinatorDeps, reads: DigestReads, options: RingCoordinatorOptions) {
     this.#deps = deps;
-    this.#writes = here;
     this.#reads = reads;
-    this.#forwards = new BatchedForwards(deps);
     this.#options = options;
   }
 
@@ -187,16 +129,11 @@ export class RingCoordinator implements Coordinator {
     key: Buffer,
     options?: PlainReadOptions,
   ): MaybePromise<VisibleValue | undefined> {
-    const { counts, locator, throttle } = this.#deps;
+    const { counts, locator } = this.#deps;
     counts.reads += 1;
     const recordKey = locator.locate(db, key);
     const r = options?.r ?? this.quorum(db).r;
-    if (!this.#options.isBatched)
-      return throttle.run(recordKey.slot, () => this.#reads.read(recordKey, r));
-    return throttle.track(
-      recordKey.slot,
-      andThen(this.#recordOf(recordKey, r), (record) => resolveVisibleValue(this.#deps, record)),
-    );
+    return this.#run(recordKey, () => this.#reads.read(recordKey, r));
   }
 
   readRecord(db: number, key: Buffer, options?: ReadOptions): MaybePromise<Record | undefined> {
@@ -214,114 +151,11 @@ export class RingCoordinator implements Coordinator {
       return ring.isOwner(recordKey.slot) ? replica.readRecord(recordKey) : undefined;
     }
     const r = options?.r ?? this.quorum(db).r;
-    return this.#run(recordKey, () => this.#recordOf(recordKey, r));
+    return this.#run(recordKey, () => this.#reads.readRecord(recordKey, r));
   }
 
-  /**
-   * Operations inside EXEC bypass the throttle. EXEC holds slot locks, so queuing behind operations
-   * that wait for those locks would deadlock.
-   */
   #run<T>({ slot }: RecordKey, start: () => MaybePromise<T>): MaybePromise<T> {
-    const { throttle } = this.#deps;
-    return this.#options.isBatched ? throttle.track(slot, start()) : throttle.run(slot, start);
-  }
-
-  #runWrite<T>(recordKey: RecordKey, start: StartWrite<T>): MaybePromise<T> {
-    const { rerouteQueue, system } = this.#deps;
-    if (this.#options.isBatched) {
-      const sinceMs = system.clock.monotonicMs();
-      return this.#run(recordKey, () => start({ sinceMs, mayReroute: false }));
-    }
-    const ticket = rerouteQueue.ticket([recordKey.slot]);
-    return this.#try({
-      ticket,
-      recordKey,
-      start,
-      reroutesLeft: maxReroutes,
-      reachedThrottle: false,
-    });
-  }
-
-  /**
-   * Starts the write once ordering and the throttle allow it, and retries it if the coordinator has
-   * changed.
-   */
-  #try<T>(write: Write<T>): MaybePromise<T> {
-    const { rerouteQueue, throttle, inFlight } = this.#deps;
-    const { ticket, recordKey, reroutesLeft } = write;
-    if (!rerouteQueue.canSend(ticket))
-      return this.#tryAfter(rerouteQueue.waitToSend(ticket), write);
-    const { reachedThrottle } = write;
-    write.reachedThrottle = true;
-    if (throttle.isFull) {
-      return this.#tryAfter(
-        throttle.admission(recordKey.slot, reachedThrottle ? ticket.number : undefined),
-        write,
-      );
-    }
-    const isLocal = isCoordinatedHere(this.#deps, recordKey);
-    const mayReroute = reroutesLeft > 0 && !isLocal;
-    const attempt = { sinceMs: ticket.sinceMs, mayReroute, cohort: inFlight.current };
-    const written = throttle.runNow(recordKey.slot, () => write.start(attempt));
-    if (!isLocal) rerouteQueue.track(ticket, written);
-    if (reroutesLeft === 0 || !isPromise(written)) return written;
-    return written.then(undefined, (error: unknown) => {
-      if (!isReroutable(error)) throw error;
-      write.reroutesLeft -= 1;
-      return this.#tryAfter(rerouteQueue.waitToSend(ticket), write).then(undefined, (failure) => {
-        throw preferUncertainError(error, failure);
-      });
-    });
-  }
-
-  /**
-   * Tries the write after `wait`, unless this process has stalled since the write arrived. In that
-   * case the client may have retried on another node, and later writes may have been applied.
-   */
-  #tryAfter<T>(wait: Deferred<void>, write: Write<T>): PromiseLike<T> {
-    return wait.then(() => {
-      if (this.#deps.leadership.stalledSince(write.ticket.sinceMs)) throw new NotCoordinator();
-      return this.#try(write);
-    });
-  }
-
-  #recordOf(recordKey: RecordKey, r: number): MaybePromise<Record> {
-    return this.#options.isBatched
-      ? new QuorumRead(this.#deps, recordKey, r).start()
-      : this.#reads.readRecord(recordKey, r);
-  }
-
-  update(
-    db: number,
-    key: Buffer,
-    update: Update,
-    options?: WriteOptions,
-  ): MaybePromise<UpdateResult> {
-    const { throttle, locator, leadership } = this.#deps;
-    const recordKey = locator.locate(db, key);
-    const isBlocked = throttle.isFull || leadership.isChanging;
-    const mustWait = isBlocked && !this.#options.isBatched;
-    const written = mustWait ? undefined : this.#overwrite(recordKey, update, options);
-    if (written !== undefined) return throttle.track(recordKey.slot, written);
-    const ownedUpdate = copyUpdate(update);
-    return this.#runWrite(recordKey, (attempt) =>
-      this.#update(recordKey, ownedUpdate, options, attempt),
-    );
-  }
-
-  put(db: number, key: Buffer, request: PutRequest): MaybePromise<VersionVector> {
-    const recordKey = this.#deps.locator.locate(db, key);
-    const ownedRequest = copyPutRequest(request);
-    return this.#runWrite(recordKey, (attempt) => this.#put(recordKey, ownedRequest, attempt));
-  }
-
-  /** Locking is provided by `locking-coordinator.ts`. */
-  exclusive<T>(
-    _db: number,
-    _keys: readonly Buffer[],
-    body: (inner: Coordinator) => MaybePromise<T>,
-  ): MaybePromise<T> {
-    return body(this);
+    return this.#options.isNested ? start() : this.#deps.throttle.run(slot, start);
   }
 
   scan(
@@ -390,78 +224,4 @@ export class RingCoordinator implements Coordinator {
   explain(db: number, key: Buffer, element?: Element): MaybePromise<KeyExplanation> {
     return explainKey(this.#deps, this.#deps.locator.locateIn(db, key, element));
   }
-
-  /**
-   * Fast path for a plain SET coordinated locally, which consumes its borrowed buffers
-   * synchronously. Returns undefined if it does not apply.
-   */
-  #overwrite(
-    recordKey: RecordKey,
-    update: Update,
-    options: WriteOptions | undefined,
-  ): MaybePromise<UpdateResult> | undefined {
-    if (options?.context !== undefined || !isBlindSet(update)) return undefined;
-    if (!isCoordinatedHere(this.#deps, recordKey)) return undefined;
-    const { w } = this.#quorumFor(recordKey.db, options?.w);
-    const written = this.#writes.overwrite(recordKey, update, w);
-    if (written !== undefined) this.#deps.counts.writes += 1;
-    return written;
-  }
-
-  #update(
-    recordKey: RecordKey,
-    update: Update,
-    options: WriteOptions | undefined,
-    attempt: Attempt,
-  ): MaybePromise<UpdateResult> {
-    const needs = this.#quorumFor(recordKey.db, options?.w);
-    const context = options?.context;
-    const plain = context === undefined && isBlindSet(update);
-    const routes = plain || context !== undefined ? sloppyRoutes : ownerRoutes;
-    const { sinceMs, mayReroute, cohort } = attempt;
-    return this.#write(recordKey, {
-      routes: () => routes(this.#deps, recordKey),
-      needs,
-      isRetryable: plain && !this.#options.isBatched,
-      sinceMs,
-      mayReroute,
-      cohort,
-      write: { op: 'update', update, context },
-      decode: decodeUpdateResult,
-      runLocally: () =>
-        this.#writes.update(recordKey, update, { r: needs.r, w: needs.w, sinceMs }, context),
-    });
-  }
-
-  #put(recordKey: RecordKey, request: PutRequest, attempt: Attempt): MaybePromise<VersionVector> {
-    const needs = this.#quorumFor(recordKey.db, request.w);
-    return this.#write(recordKey, {
-      routes: () => sloppyRoutes(this.#deps, recordKey),
-      needs,
-      isRetryable: false,
-      ...attempt,
-      write: { op: 'put', request },
-      decode: decodeVersionVector,
-      runLocally: () =>
-        this.#writes.put(recordKey, request, { ...needs, sinceMs: attempt.sinceMs }),
-    });
-  }
-
-  #quorumFor(db: number, w: number | undefined): WriteQuorumOptions {
-    const defaults = this.quorum(db);
-    return { r: defaults.r, w: w ?? defaults.configuredW };
-  }
-
-  #write<T>(recordKey: RecordKey, plan: ForwardPlan<T>): MaybePromise<T> {
-    const { counts, ring } = this.#deps;
-    counts.writes += 1;
-    const first = ring.coordinatorOf(recordKey.slot) ?? plan.routes()[0];
-    if (first === ring.self) return plan.runLocally();
-    return forwardWrite(this.#deps, this.#forwards, recordKey, plan);
-  }
-}
-
-/** True if the target node is no longer the coordinator and did not start the write. */
-function isReroutable(error: unknown): error is RedisError {
-  return error instanceof RerouteRequired || hasCode(error, 'not-coordinator');
 }

@@ -1,11 +1,12 @@
-/** Transaction message types. Part of the wire format: append only, within 50..59 and 70..79. */
+/**
+ * Transaction message types. Part of the wire format: append only, within 50..59 and 70..79.
+ * 52, 70 and 73 are retired.
+ */
 export const transactionKinds = {
   /** Requests a lease on the given keys. */
   acquireLease: 50,
   /** Releases a lease after the transaction has executed. */
   releaseLease: 51,
-  /** Stores a transaction's records atomically. */
-  commit: 52,
   /** Distributes a script that a client has loaded. */
   script: 53,
   /** Requests a script by its SHA1. The response is empty if the script is unknown. */
@@ -20,12 +21,10 @@ export const transactionKinds = {
   wake: 58,
   /** Unregisters a blocked client. */
   leave: 59,
-  /** Like `commit`, for a transaction that only popped elements; see `unacked-pops.ts`. */
-  commitWithPop: 70,
   /** Reports that the given pops were delivered to their clients or requeued. */
   ackPops: 71,
   /** Renews a lease. */
   renewLease: 72,
-  /** Like `commitWithPop`, for several transactions executed in one tick. */
-  commitWithPops: 73,
+  /** Transfers an unacknowledged pop to a new owner of its key. */
+  handOffPop: 74,
 } as const;

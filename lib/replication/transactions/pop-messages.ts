@@ -3,20 +3,18 @@
  *
  *   receipt         pop id u48 | storage key of one of the popped keys
  *   ackPops         pop id u48, repeated
- *   commitWithPop   pop | `commit` request
- *   commitWithPops  varint count | count times pop | `commit` request
- *     pop           pop id u48 | varint length | popped
- *     popped        for each key: storage key | u8 kind | varint count | (name, value) pairs
+ *   pop             pop id u48 | length-prefixed popped
+ *   popped          for each key: storage key | u8 kind | varint count | (name, value) pairs
  *
  * Storage keys, names and values are length-prefixed.
  */
+
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { elementKindOf, elementKinds } from '../../storage/engine/element-keys.ts';
 import { type RecordKey, readRecordKey } from '../../storage/records/record-key.ts';
 import type { PoppedElements } from './key-elements.ts';
-import { transactionKinds } from './peer-kinds.ts';
 
 const initialBufferBytes = 256;
 const receiptBytes = 64;
@@ -53,21 +51,6 @@ export interface PopEntry {
   readonly popped: readonly PoppedElements[];
 }
 
-/** Attaches pops to an encoded commit, and returns the message type and body. */
-export function encodeCommitWithPops(
-  pops: readonly PopEntry[],
-  commit: Buffer,
-): { readonly kind: number; readonly body: Buffer } {
-  if (pops.length === 0) return { kind: transactionKinds.commit, body: commit };
-  const areSeveral = pops.length > 1;
-  const writer = new ByteWriter(initialBufferBytes);
-  if (areSeveral) writer.varint(pops.length);
-  for (const { number, popped } of pops)
-    writer.u48(number).lengthPrefixed(encodePoppedElements(popped));
-  const kind = areSeveral ? transactionKinds.commitWithPops : transactionKinds.commitWithPop;
-  return { kind, body: writer.bytes(commit).finish() };
-}
-
 export function encodePoppedElements(popped: readonly PoppedElements[]): Buffer {
   const writer = new ByteWriter(initialBufferBytes);
   for (const { recordKey, kind, elements } of popped) {
@@ -76,21 +59,6 @@ export function encodePoppedElements(popped: readonly PoppedElements[]): Buffer 
       writer.lengthPrefixed(fromMapKey(name)).lengthPrefixed(fromMapKey(value));
   }
   return writer.finish();
-}
-
-/** `commit` is a view of `body`. */
-export function decodeCommitWithPops(
-  kind: number,
-  body: Buffer,
-): { readonly pops: readonly PopEntry[]; readonly commit: Buffer } {
-  const reader = new ByteReader('a commit with popped elements', body);
-  const count = kind === transactionKinds.commitWithPops ? reader.varint() : 1;
-  reader.ensureAvailable(count);
-  const pops = Array.from({ length: count }, () => ({
-    number: reader.u48(),
-    popped: decodePoppedElements(reader.bytes(reader.varint())),
-  }));
-  return { pops, commit: reader.rest() };
 }
 
 export function decodePoppedElements(bytes: Buffer): readonly PoppedElements[] {
@@ -107,4 +75,16 @@ export function decodePoppedElements(bytes: Buffer): readonly PoppedElements[] {
     all.push({ recordKey, kind, elements });
   }
   return all;
+}
+
+export function encodePop({ number, popped }: PopEntry): Buffer {
+  const elements = encodePoppedElements(popped);
+  return new ByteWriter(2 * numberBytes + elements.length)
+    .u48(number)
+    .lengthPrefixed(elements)
+    .finish();
+}
+
+export function readPop(reader: ByteReader): PopEntry {
+  return { number: reader.u48(), popped: decodePoppedElements(reader.bytes(reader.varint())) };
 }

@@ -1,12 +1,13 @@
 /** One attempt at a transaction, as seen by the transaction body. */
+
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
-import type { OpenStagedRecord, StagedRecord } from '../../storage/replica/staged-record.ts';
+import type { StagedRecord } from '../../storage/replica/staged-record.ts';
 import type { Coordinator } from '../coordinator/common/coordinator.ts';
 import type { KeyElements } from './key-elements.ts';
 import { noStepCommand, type StepCache, type StepCommand } from './step-cache.ts';
 import type { SnapshotChunks, Transaction } from './transaction.ts';
-import type { TransactionBackend } from './transaction-backend.ts';
+import type { RecordSource, TransactionBackend } from './transaction-backend.ts';
 import { TransactionView } from './transaction-view.ts';
 
 /** Step numbers reserved for each command. No command needs this many. */
@@ -35,14 +36,14 @@ export class TransactionAttempt implements Transaction {
 
   constructor(
     backend: TransactionBackend,
-    open: OpenStagedRecord,
+    source: RecordSource,
     stagedRecords: StagedRecord[],
     steps: StepCache,
   ) {
-    this.nowMs = backend.nowMs;
+    this.nowMs = source.nowMs;
     this.#steps = steps;
     this.#furthest = steps.furthest;
-    this.view = new TransactionView(backend, open, stagedRecords, this);
+    this.view = new TransactionView(backend, source, stagedRecords, this);
   }
 
   get coordinator(): Coordinator {
@@ -140,15 +141,24 @@ export class TransactionAttempt implements Transaction {
 
   attempt<A>(run: () => A): A {
     const { mark, flushes } = this.view;
-    const waiting = this.#committed?.length ?? 0;
+    const waiting = this.commitCallbackCount;
     try {
       return run();
     } catch (error) {
-      this.view.revert(mark);
-      this.#committed?.splice(waiting);
+      this.rollBack(mark, waiting);
       if (this.view.flushes !== flushes) this.failure ??= error;
       throw error;
     }
+  }
+
+  get commitCallbackCount(): number {
+    return this.#committed?.length ?? 0;
+  }
+
+  /** Discards the writes and commit callbacks that were added after these savepoints. */
+  rollBack(mark: number, commitCallbackCount: number): void {
+    this.view.revert(mark);
+    this.#committed?.splice(commitCallbackCount);
   }
 
   failOnStall(): void {

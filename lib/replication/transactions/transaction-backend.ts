@@ -12,13 +12,7 @@ import type { Transaction } from './transaction.ts';
 export interface TransactionBackend {
   readonly outside: Coordinator;
   readonly locator: KeyLocator;
-  readonly limits: UpdateLimits;
-  readonly nowMs: number;
-  /**
-   * Returns the locally known state of a key, for speculative runs, which only discover the keys
-   * that they need.
-   */
-  speculativeRecord(recordKey: RecordKey): StagedRecord;
+  limits(): UpdateLimits;
   /**
    * Returns a timestamp for flushing `dbs`. The flush takes effect at commit and hides all records
    * in `read`.
@@ -38,4 +32,13 @@ export interface TransactionBackend {
   readonly withoutTrimmedActors?:
     | ((recordKey: RecordKey, seen: VersionVector) => VersionVector)
     | undefined;
+}
+
+/** The records available to one attempt of a transaction. */
+export interface RecordSource {
+  readonly nowMs: number;
+  /** See `OpenStagedRecord`. */
+  open(recordKey: RecordKey, flushedBy?: Timestamp): StagedRecord | undefined;
+  /** Returns the locally known state of a key that is not loaded, for a speculative run. */
+  guess(recordKey: RecordKey): StagedRecord;
 }

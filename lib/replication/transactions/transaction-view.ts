@@ -22,7 +22,7 @@ import {
 } from '../../storage/engine/element-keys.ts';
 import { chunkRecordKey, type RecordKey } from '../../storage/records/record-key.ts';
 import type { MutationResult } from '../../storage/replica/replica.ts';
-import type { OpenStagedRecord, StagedRecord } from '../../storage/replica/staged-record.ts';
+import type { StagedRecord } from '../../storage/replica/staged-record.ts';
 import type {
   Coordinator,
   DatabaseCounts,
@@ -42,7 +42,7 @@ import { KeyElements, type PoppedElements, type TransactionChanges } from './key
 import { PatchedValues, toStringPatch } from './patched-values.ts';
 import { planReconciliation, survivingCollection } from './reconcile.ts';
 import { databaseKeyId, notLoaded, type SnapshotChunks, type Transaction } from './transaction.ts';
-import type { TransactionBackend } from './transaction-backend.ts';
+import type { RecordSource, TransactionBackend } from './transaction-backend.ts';
 import { WrittenBytes } from './written-bytes.ts';
 
 /** A speculative run may miss this many keys, or as many as it is known to need if that is more. */
@@ -79,7 +79,7 @@ export class TransactionView implements Coordinator, TransactionChanges {
   needsFullCollections = false;
   readonly written = new WrittenBytes();
   readonly #backend: TransactionBackend;
-  readonly #openStaged: OpenStagedRecord;
+  readonly #source: RecordSource;
   readonly #txn: Pick<Transaction, 'once'>;
   /** Every key that the transaction has opened. */
   stagedRecords: StagedRecord[];
@@ -106,12 +106,12 @@ export class TransactionView implements Coordinator, TransactionChanges {
   /** `stagedRecords` are the keys that the transaction is already known to need. */
   constructor(
     backend: TransactionBackend,
-    open: OpenStagedRecord,
+    source: RecordSource,
     stagedRecords: StagedRecord[],
     txn: Pick<Transaction, 'once'>,
   ) {
     this.#backend = backend;
-    this.#openStaged = open;
+    this.#source = source;
     this.stagedRecords = stagedRecords;
     this.#maxMissing = Math.max(minGuesses, stagedRecords.length);
     this.#txn = txn;
@@ -172,7 +172,7 @@ export class TransactionView implements Coordinator, TransactionChanges {
   }
 
   anyElements(db: number, key: Buffer): KeyElements | undefined {
-    const shown = visibleSibling(this.#open(db, key).record, this.#backend.nowMs);
+    const shown = visibleSibling(this.#open(db, key).record, this.#source.nowMs);
     if (shown?.kind !== siblingKind.collection) return undefined;
     const kind = elementKindOf(shown.bytes[0]);
     return kind && this.elements(db, key, kind);
@@ -192,7 +192,7 @@ export class TransactionView implements Coordinator, TransactionChanges {
 
   read(db: number, key: Buffer, options?: PlainReadOptions): VisibleValue | undefined {
     const staged = this.#open(db, key);
-    const shown = visibleSibling(staged.record, this.#backend.nowMs);
+    const shown = visibleSibling(staged.record, this.#source.nowMs);
     if (shown === undefined) return survivingCollection(staged);
     const { bytes, expireAtMs, kind } = shown;
     const isLasting = bytes.length > maxBorrowedBytes && this.#patched?.has(bytes) !== true;
@@ -216,13 +216,24 @@ export class TransactionView implements Coordinator, TransactionChanges {
   }
 
   update(db: number, key: Buffer, update: Update, options?: WriteOptions): UpdateResult {
-    if (survivingCollection(this.#open(db, key)) !== undefined) this.revive(db, key);
-    const staged = this.#open(db, key);
-    const { limits } = this.#backend;
+    return this.updateRecord(this.#open(db, key), update, options);
+  }
+
+  /** Like `update`, for a key that is open. */
+  updateRecord(staged: StagedRecord, update: Update, options?: WriteOptions): UpdateResult {
+    const { recordKey } = staged;
+    if (survivingCollection(staged) !== undefined) this.revive(recordKey.db, recordKey.key);
+    const isCreation = options?.detectsCreation === true && staged.visibleSibling === undefined;
+    const result = this.#update(staged, update, options);
+    return isCreation ? { ...result, isCreation } : result;
+  }
+
+  #update(staged: StagedRecord, update: Update, options: WriteOptions | undefined): UpdateResult {
+    const limits = this.#backend.limits();
     const patch = toStringPatch(update, staged, limits);
     if (patch === undefined) {
       const context = options?.context && this.#contextOf(staged, options.context);
-      const result = this.#follow(staged, executeUpdate(staged, update, limits, context));
+      const result = this.apply(staged, executeUpdate(staged, update, limits, context));
       const { before } = result;
       if (before === undefined || this.#patched?.has(before.bytes) !== true) return result;
       return { ...result, before: { ...before, bytes: pooledCopy(before.bytes) } };
@@ -230,28 +241,28 @@ export class TransactionView implements Coordinator, TransactionChanges {
     this.#patched ??= new PatchedValues();
     const { value, undo } = this.#patched.patch(patch);
     const set = { kind: 'set', bytes: value, expireAtMs: 'keep' } as const;
-    return this.#follow(staged, executeUpdate(staged, set, limits, undefined), undo);
+    return this.apply(staged, executeUpdate(staged, set, limits, undefined), undo);
   }
 
   put(db: number, key: Buffer, request: PutRequest): VersionVector {
-    const staged = this.#open(db, key);
+    return this.putRecord(this.#open(db, key), request).vv;
+  }
+
+  /** Like `put`, for a key that is open. */
+  putRecord(staged: StagedRecord, request: PutRequest): UpdateResult {
     const context = this.#contextOf(staged, request.context);
-    const decision = executePut(staged, { ...request, context }, this.#backend.limits.siblingLimit);
+    const decision = executePut(
+      staged,
+      { ...request, context },
+      this.#backend.limits().siblingLimit,
+    );
     // W nodes must hold what the client has seen, even if this changes nothing.
     const isKept = decision.record === undefined && staged.vv.length > 0;
-    return this.#follow(staged, isKept ? { ...decision, record: staged.record } : decision).vv;
+    return this.apply(staged, isKept ? { ...decision, record: staged.record } : decision);
   }
 
   #contextOf({ recordKey }: StagedRecord, seen: VersionVector): VersionVector {
     return this.#backend.withoutTrimmedActors?.(recordKey, seen) ?? seen;
-  }
-
-  exclusive<T>(
-    _db: number,
-    _keys: readonly Buffer[],
-    body: (inner: Coordinator) => MaybePromise<T>,
-  ): MaybePromise<T> {
-    return body(this);
   }
 
   scan(db: number, cursor: bigint, count: number): MaybePromise<KeyScanPage> {
@@ -267,7 +278,8 @@ export class TransactionView implements Coordinator, TransactionChanges {
   }
 
   #database(db: number): DatabaseView {
-    const { outside, nowMs } = this.#backend;
+    const { outside } = this.#backend;
+    const { nowMs } = this.#source;
     const changed = this.stagedRecords.filter(
       ({ recordKey, isChanged }) => recordKey.db === db && isChanged,
     );
@@ -315,6 +327,11 @@ export class TransactionView implements Coordinator, TransactionChanges {
 
   hasOpened(db: number, key: Buffer): boolean {
     return this.#find(db, key) !== undefined;
+  }
+
+  openRecord(recordKey: RecordKey): StagedRecord {
+    const first = this.stagedRecords[0];
+    return first?.recordKey === recordKey ? first : this.#open(recordKey.db, recordKey.key);
   }
 
   #open(db: number, key: Buffer): StagedRecord {
@@ -409,10 +426,10 @@ export class TransactionView implements Coordinator, TransactionChanges {
   }
 
   #stagedOf(recordKey: RecordKey): StagedRecord {
-    const staged = this.#openStaged(recordKey, this.flushes.get(recordKey.db));
+    const staged = this.#source.open(recordKey, this.flushes.get(recordKey.db));
     if (staged === undefined) this.missing.push(recordKey);
     if (this.missing.length > this.#maxMissing) throw notLoaded;
-    return staged ?? this.#backend.speculativeRecord(recordKey);
+    return staged ?? this.#source.guess(recordKey);
   }
 
   /** Stages a new record. `undo` reverts any side effects if the change is rolled back. */
@@ -435,7 +452,8 @@ export class TransactionView implements Coordinator, TransactionChanges {
     this.written.add(record, before);
   }
 
-  #follow<T>(staged: StagedRecord, { record, result }: MutationResult<T>, undo?: () => void): T {
+  /** Stages the mutation's record, if it has one, and returns its result. */
+  apply<T>(staged: StagedRecord, { record, result }: MutationResult<T>, undo?: () => void): T {
     if (record !== undefined) this.change(staged, record, undo);
     return result;
   }

@@ -121,10 +121,10 @@ export interface UnackedPop {
 
 /** The client that receives a transaction's popped elements. */
 export interface PopRecipient {
-  /**
-   * True if the request was forwarded. The forwarding node discards a pop whose reply arrives late.
-   */
+  /** True if the request was forwarded by another node. */
   readonly isRemote?: boolean;
+  /** True if a pop takes a further step before it reaches the client. A late pop is then discarded. */
+  readonly defersDelivery?: boolean;
   addPop(pop: UnackedPop): void;
 }
 
@@ -144,8 +144,26 @@ export function databaseKeyId(db: number, key: Buffer): string {
   return toHashableString(`${db}:${mapKey(key)}`);
 }
 
+/** Properties of a transaction that let the pipeline do less work or be more available. */
+export interface TransactionTraits {
+  /** It only replaces the values of its keys, so it needs no read and may be repeated. */
+  readonly overwrites?: boolean;
+  /** It uses no keys except the declared ones. */
+  readonly declaresAllKeys?: boolean;
+  /** It is one command that modifies part of a string. Consecutive edits are stored as one write. */
+  readonly editsString?: boolean;
+}
+
+/** The form in which a transaction is sent to another node. */
+export interface RemoteTransaction<T> {
+  /** Called for each attempt. `result` settles when the transaction ends. */
+  encode(result: PromiseLike<unknown>): Buffer;
+  /** May retain `reply`. `sinceMs` is a monotonic time no later than the sending. */
+  decode(reply: Buffer, sinceMs: number): T;
+}
+
 /** Options declared before a transaction runs. */
-export interface TransactionOptions {
+export interface TransactionOptions<T = unknown> {
   /** Keys to preload. The transaction may also use others. */
   readonly keys: readonly DatabaseKey[];
   /** The read and write quorums. They default to the node's R and W. */
@@ -158,31 +176,29 @@ export interface TransactionOptions {
   readonly looksUp?: PointLookupMode | undefined;
   /** Returns true if the transaction does not depend on the key's current value (sloppy-quorum.ts). */
   readonly ignoresValue?: ((recordKey: RecordKey) => boolean) | undefined;
-  /**
-   * Receives the transaction's pop. Without it, popped elements are not requeued if the reply is
-   * lost.
-   */
+  /** The client. Without one, the transaction runs on this node and is not throttled or counted. */
   readonly recipient?: PopRecipient | undefined;
+  readonly isReadOnly?: boolean | undefined;
+  readonly traits?: TransactionTraits | undefined;
+  /** Omitted if the transaction depends on this node or connection, and can only run here. */
+  readonly remote?: RemoteTransaction<T> | undefined;
+  /** The destination key of a transaction whose other keys are only sources. */
+  readonly target?: Buffer | undefined;
+  /** Produces the result if no reachable node can run the transaction. */
+  readonly otherwise?: (() => MaybePromise<T>) | undefined;
 }
 
 export interface TransactionManager {
-  /**
-   * Returns the node that can update these keys atomically, or `cross-shard` if there is none. The
-   * coordinator of `target` is preferred, so that it need not fetch that key from peers afterwards.
-   */
-  nodeFor(db: number, keys: readonly Buffer[], target?: Buffer): KeysCoordinator;
+  /** Returns the node that would update these keys atomically, or `cross-shard` if there is none. */
+  nodeFor(db: number, keys: readonly Buffer[]): KeysCoordinator;
   /** True if some node, up or down, owns all the keys. */
   haveCommonOwner(keys: readonly DatabaseKey[]): boolean;
   /** True if this node can also run the transaction, at the cost of an extra message. */
   mayRunHere(db: number, keys: readonly Buffer[]): boolean;
   /**
-   * Runs `body` as a transaction on this node, and resolves with its result once all its writes are
-   * committed. If the keys move to other owners before it starts, calls `reroute` instead, or fails
-   * with `NotCoordinator` if that is omitted.
+   * Runs `body` as a transaction, or its remote form on another node, and returns the result once
+   * all writes are committed. If the result is pending and not yet expected (see `Deferred`), the
+   * body and options may be used later, so the caller must then copy the buffers that they borrow.
    */
-  run<T>(
-    needs: TransactionOptions,
-    body: (txn: Transaction) => T,
-    reroute?: () => MaybePromise<T>,
-  ): MaybePromise<T>;
+  run<T>(options: TransactionOptions<T>, body: (txn: Transaction) => T): MaybePromise<T>;
 }

@@ -13,6 +13,7 @@
  * long, so healthy nodes never requeue an element that is still in transit. An owner that was down,
  * stalled or partitioned waits one more period, since it may have missed the acknowledgement.
  */
+
 import { emptyBytes } from '../../base/bytes.ts';
 import { hasCode, RedisError } from '../../base/errors.ts';
 import { type MaybePromise, noop, runWithCallbacks } from '../../base/maybe-promise.ts';
@@ -25,16 +26,11 @@ import type { LeadershipView, PeerCallDeps } from '../coordinator/common/deps.ts
 import type { OperationCounts } from '../coordinator/common/operation-counts.ts';
 import { type TimeoutEntry, TimeoutQueue } from '../coordinator/common/timeout-queue.ts';
 import type { PoppedElements } from './key-elements.ts';
+import { transactionKinds } from './peer-kinds.ts';
 import { PopAckSender } from './pop-ack-sender.ts';
-import {
-  decodePopReceipt,
-  encodeCommitWithPops,
-  encodePopReceipt,
-  type PopEntry,
-} from './pop-messages.ts';
+import { decodePopReceipt, encodePop, encodePopReceipt, type PopEntry } from './pop-messages.ts';
 import { PopStore } from './pop-store.ts';
 import type { Transaction, TransactionManager, UnackedPop } from './transaction.ts';
-import { encodeCommit } from './transaction-messages.ts';
 
 /**
  * Maximum number of tracked pops. Beyond it, popped elements are lost if the reply is lost, as in
@@ -315,12 +311,9 @@ export class UnackedPops {
    */
   #handOn(number: number, kept: Contents, { slot }: RecordKey): void {
     const { ring, settings, transport } = this.#deps;
-    const { kind, body } = encodeCommitWithPops(
-      [{ number, popped: kept.popped }],
-      encodeCommit(0, []),
-    );
+    const body = encodePop({ number, popped: kept.popped });
     const send = (owner: number): PromiseLike<Buffer> =>
-      transport.call(ring.idOf(owner), kind, body, settings().timeoutMs);
+      transport.call(ring.idOf(owner), transactionKinds.handOffPop, body, settings().timeoutMs);
     Promise.any(ring.ownersOf(slot).map(send)).then(
       () => this.#stored.remove(number),
       () => this.#track(number, kept),

@@ -123,18 +123,15 @@ function createCommandDeps(
 ): CommandDeps {
   const { system, config, longWaits, topology, coordination, readiness, sweeper } = components;
   const { counts, losses, ringClock, founding } = components;
-  const { operations, forwarder, servingGuard } = coordination;
+  const { operations, servingGuard } = coordination;
   return {
     system,
     settings: config,
     keyspace: {
-      storedBytes: (db, key) => coordination.storedBytes(db, key),
-      get transactions() {
-        return operations.transactions;
-      },
+      transactions: operations.transactions,
       waits: operations.waits,
       unackedPops: operations.unackedPops,
-      coordinator: operations.coordinator,
+      coordinator: operations.nestedCoordinator,
       contexts: createContextCodec(topology.identity.ringKey, system.hashes),
       keysInSlot: (slot) => coordination.keysInSlot(slot),
       lastPurgedTimestamp: (db, key) => coordination.lastPurgedTimestamp(db, key),
@@ -150,8 +147,7 @@ function createCommandDeps(
         return !operations.isSingleNode;
       },
       routingVersion: () => coordination.routingVersion,
-      rerouteQueue: coordination.rerouteQueue,
-      forward: (peer, body) => forwarder.send(peer, body),
+      forward: (peer, body) => operations.runOn(peer, body),
     },
     health: {
       heartbeat: () => coordination.heartbeat(),

@@ -2,11 +2,11 @@
  * Assembles, starts and stops the node's distributed components: membership, partition ownership,
  * request routing, data movement and anti-entropy.
  */
+
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import { type System, sleepFor, type Timer } from '../../base/runtime/interfaces.ts';
 import type { WaitTracker } from '../../base/runtime/wait-tracker.ts';
-import type { RerouteQueue } from '../../cluster/leadership/reroute-queue.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import { SlotMapCache } from '../../cluster/leadership/slot-map-cache.ts';
 import type { MemberAddresses } from '../../cluster/membership/addresses.ts';
@@ -23,6 +23,7 @@ import type { MerkleTrees } from '../../replication/antientropy/merkle-trees.ts'
 import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
 import { keysInSlot, MasterSlots } from '../../replication/coordinator/master-slots.ts';
 import { DataMovement } from '../../replication/handoff/data-movement.ts';
+import type { RunCommands } from '../../replication/pipeline/forward-service.ts';
 import {
   type KnownScripts,
   ScriptExchange,
@@ -35,7 +36,6 @@ import type { KeyScanner } from '../../storage/replica/scanner.ts';
 import type { Sweeper } from '../../storage/replica/sweeper.ts';
 import type { Config } from '../config/config.ts';
 import { AntiEntropyTasks } from './anti-entropy-tasks.ts';
-import { BatchForwarder } from './batch-forwarder.ts';
 import { ClientEndpoints } from './client-endpoints.ts';
 import { DatabaseCount } from './database-count.ts';
 import { Operations } from './operations.ts';
@@ -81,7 +81,6 @@ export class Coordination {
   readonly membership: Membership;
   readonly operations: Operations;
   readonly servingGuard: ServingGuard;
-  readonly forwarder: BatchForwarder;
   readonly slotMaps: SlotMapCache;
   readonly antiEntropy: AntiEntropyTasks;
   readonly scripts: ScriptExchange;
@@ -136,7 +135,6 @@ export class Coordination {
       ownSlots: slotCounts && new MasterSlots(this.slotMaps, slotCounts),
       checkPeer: (from, service) => this.servingGuard.check(from, service),
     });
-    this.forwarder = new BatchForwarder(components);
     this.antiEntropy = new AntiEntropyTasks(components, {
       trees: deps.trees,
       dead: deps.sweeper.deadElements,
@@ -181,10 +179,6 @@ export class Coordination {
   /** Sends a heartbeat during long synchronous work. See `Leadership`. */
   heartbeat(): void {
     if (this.isMultiNode) this.#components.leadership.heartbeat();
-  }
-
-  get rerouteQueue(): RerouteQueue {
-    return this.#components.rerouteQueue;
   }
 
   /** A counter that increases whenever routing may have changed. See `ClusterDeps.routingVersion`. */
@@ -256,12 +250,6 @@ export class Coordination {
     return this.membership.nonces.confirmPrevious(bootNonce, others);
   }
 
-  /** Returns the size of the key's latest local row, or undefined if the row is not in memory. */
-  storedBytes(db: number, key: Buffer): number | undefined {
-    const { replica, locator } = this.#components;
-    return replica.rows.find(locator.locate(db, key))?.length;
-  }
-
   /** Prefetches the local records of the keys in upcoming pipelined requests. */
   prefetch(keys: readonly Buffer[]): void {
     const { replica, locator } = this.#components;
@@ -272,15 +260,14 @@ export class Coordination {
    * Starts serving peers. Resolves once their liveness and the ring time are known, or after a
    * short timeout. `serve` executes the command batches that peers forward.
    */
-  async start(serve: (batch: Buffer) => MaybePromise<Buffer>, known: KnownScripts): Promise<void> {
+  async start(serve: RunCommands, known: KnownScripts): Promise<void> {
     const { lastMessages, leadership, system } = this.#components;
     if (this.#deps.topology.isRebuilding) await this.#movement.resumeWipe();
-    this.operations.start();
+    this.operations.start(serve);
     leadership.registerHandlers();
     lastMessages.start();
     this.scripts.start(known);
     this.#pubsubPeers.start();
-    this.forwarder.serve(serve, (from) => this.servingGuard.check(from, 'coordinate'));
     this.#watchPeerHealth();
     this.membership.start();
     this.#movement.start();

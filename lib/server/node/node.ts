@@ -237,7 +237,7 @@ async function start(
   background.start();
   sweeper.start(await loadReclaimedTimestamps(store, databases));
   hints.start();
-  await coordination.start((batch) => dispatch.runForwarded(batch), dispatch);
+  await coordination.start((commands, traits) => dispatch.runForwarded(commands, traits), dispatch);
 }
 
 /**

@@ -1,19 +1,12 @@
-/**
- * Executes the operations of clients and peers. A single-node ring uses a faster local path behind
- * the same interface. The node switches to the replicated path as soon as a second member is
- * admitted, and back when the last other member has left.
- */
-import { noop } from '../../base/maybe-promise.ts';
+/** Assembles the readers and the write pipeline, and connects them to the node's peers. */
+
+import { RedisError } from '../../base/errors.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
-import type { PeerId } from '../../cluster/transport/transport.ts';
+import type { PeerId, PeerRequestHandler } from '../../cluster/transport/transport.ts';
 import { wakesBlockedClients } from '../../commands/stream/stream-format.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
-import { SlotLocks } from '../../replication/coordinator/common/slot-locks.ts';
 import { LocalCoordinator } from '../../replication/coordinator/local-coordinator.ts';
-import {
-  type CoordinatorBackend,
-  LockingCoordinator,
-} from '../../replication/coordinator/locking-coordinator.ts';
 import type { MasterSlots } from '../../replication/coordinator/master-slots.ts';
 import {
   type PeerRequestCategory,
@@ -24,16 +17,27 @@ import { DigestReads } from '../../replication/coordinator/reads/digest-reads.ts
 import { ElementReads } from '../../replication/coordinator/reads/element-reads.ts';
 import type { RingCoordinatorDeps } from '../../replication/coordinator/ring-coordinator.ts';
 import { RingCoordinator } from '../../replication/coordinator/ring-coordinator.ts';
-import { WriteCoordinator } from '../../replication/coordinator/writes/write-coordinator.ts';
+import { storeCommits } from '../../replication/pipeline/commit-service.ts';
+import { createPipeline } from '../../replication/pipeline/create-pipeline.ts';
+import type { RunCommands } from '../../replication/pipeline/forward-service.ts';
+import { ForwardService } from '../../replication/pipeline/forward-service.ts';
+import { Forwarder } from '../../replication/pipeline/forwarder.ts';
+import { answerLeafChecks } from '../../replication/pipeline/leaf-checks.ts';
+import { LeaseGrantor } from '../../replication/pipeline/leases.ts';
+import { LockTable } from '../../replication/pipeline/lock-table.ts';
+import type { NodeCoordinatorDeps } from '../../replication/pipeline/node-coordinator.ts';
+import { NodeCoordinator } from '../../replication/pipeline/node-coordinator.ts';
+import { NodeTransactions } from '../../replication/pipeline/node-transactions.ts';
+import { pipelineKinds } from '../../replication/pipeline/peer-kinds.ts';
+import type { WritePipeline } from '../../replication/pipeline/pipeline.ts';
+import { QuorumLoader } from '../../replication/pipeline/quorum-loader.ts';
+import { TransactionService } from '../../replication/pipeline/transaction-service.ts';
 import { KeyWaits } from '../../replication/transactions/key-waits.ts';
-import { LocalTransactionManager } from '../../replication/transactions/local-transaction-manager.ts';
-import { RingTransactionManager } from '../../replication/transactions/ring-transaction-manager.ts';
 import type { TransactionManager } from '../../replication/transactions/transaction.ts';
-import { TransactionService } from '../../replication/transactions/transaction-service.ts';
 import { UnackedPops } from '../../replication/transactions/unacked-pops.ts';
 import { WaitQueues } from '../../replication/transactions/wait-queues.ts';
 import { elementKinds, parseElementKey } from '../../storage/engine/element-keys.ts';
-import { parentRecordKey, type RecordKey } from '../../storage/records/record-key.ts';
+import { parentRecordKey } from '../../storage/records/record-key.ts';
 
 export interface OperationsDeps {
   readonly topology: Topology;
@@ -43,111 +47,104 @@ export interface OperationsDeps {
   checkPeer(from: PeerId, service: PeerRequestCategory): void;
 }
 
-interface ExecutionPaths<T> {
-  readonly singleNode: T;
-  readonly replicated: T;
-}
-
 export class Operations {
-  readonly coordinator: LockingCoordinator;
+  readonly coordinator: Coordinator;
+  /** For operations that are part of a command that was admitted already. */
+  readonly nestedCoordinator: Coordinator;
+  readonly transactions: TransactionManager;
   /** This node's clients that are blocked on keys. */
   readonly waits: KeyWaits;
   /** Popped elements whose delivery to a client has not been acknowledged yet. */
   readonly unackedPops: UnackedPops;
-  /**
-   * Loads large collections and their missed updates after startup, before this node acts as
-   * coordinator.
-   */
+  /** Loads large collections and their missed updates before this node acts as coordinator. */
   readonly catchUp: CollectionCatchUp;
-  readonly #topology: Topology;
-  readonly #paths: ExecutionPaths<CoordinatorBackend>;
-  readonly #transactions: ExecutionPaths<TransactionManager>;
-  readonly #peerService: PeerService;
+  readonly #deps: RingCoordinatorDeps;
+  readonly #options: OperationsDeps;
+  readonly #locks = new LockTable();
+  readonly #grantor: LeaseGrantor;
+  readonly #forwarder: Forwarder;
+  readonly #pipeline: WritePipeline;
   readonly #transactionService: TransactionService;
   #isSingleNode: boolean;
 
-  constructor(deps: RingCoordinatorDeps, { topology, ownSlots, checkPeer }: OperationsDeps) {
-    this.#topology = topology;
-    this.#isSingleNode = topology.isSingleNode;
+  constructor(deps: RingCoordinatorDeps, options: OperationsDeps) {
+    this.#deps = deps;
+    this.#options = options;
+    this.#isSingleNode = options.topology.isSingleNode;
     const records = new DigestReads(deps);
     const elements = new ElementReads(deps);
+    const waitQueues = createWaitQueues(deps);
     this.catchUp = new CollectionCatchUp(deps, elements);
-    const leaseLocks = new SlotLocks(deps.longWaits);
-    const slotLocks = new SlotLocks(deps.longWaits);
-    const writes = new WriteCoordinator(deps, records, elements, leaseLocks);
-    this.#paths = {
-      singleNode: this.#createSingleNodePath(deps),
-      replicated: createReplicatedPath(deps, { writes, leaseLocks }, records, ownSlots),
-    };
-    this.coordinator = new LockingCoordinator(slotLocks, this.#activePath);
-    this.#peerService = new PeerService(deps, writes, slotLocks, { checkAllowed: checkPeer });
-    const waitQueues = new WaitQueues((run) => deps.system.timers.soon(run));
     this.waits = new KeyWaits(deps, waitQueues);
-    const { elements: watched } = deps.replica;
-    watched.onElement = (element, exists) => {
-      if (waitQueues.isEmpty || !wakesBlockedClients(parseElementKey(element.storageKey), exists))
-        return;
-      waitQueues.signalReady(parentRecordKey(element).id);
-    };
-    watched.onSnapshot = (meta) => waitQueues.signalReady(meta.id, Number.POSITIVE_INFINITY);
-    // Wake the blocked consumers of a deleted stream. Other blocking commands keep waiting when
-    // their key is deleted.
-    watched.onCollectionDeleted = (meta, kind) => {
-      if (kind === elementKinds.stream) waitQueues.signalReady(meta.id);
-    };
-    watched.onFlush = () => waitQueues.flushed();
     this.unackedPops = new UnackedPops(deps, () => this.transactions);
+    this.coordinator = this.#createCoordinator(records, 'client');
+    this.nestedCoordinator = this.#createCoordinator(records, 'nested');
+    this.#grantor = new LeaseGrantor(deps, this.#locks);
+    this.#forwarder = new Forwarder(deps);
+    const isSingleNode = (): boolean => this.#isSingleNode;
     const { unackedPops, waits } = this;
-    const settled = (recordKeys: readonly RecordKey[]) => writes.settled(recordKeys);
-    const leaseDeps = { txnLocks: leaseLocks, legacyLocks: slotLocks, settled };
+    this.#pipeline = createPipeline(deps, {
+      forwarder: this.#forwarder,
+      locks: this.#locks,
+      outside: this.nestedCoordinator,
+      quorum: new QuorumLoader(deps, records, elements),
+      unackedPops,
+      isSingleNode,
+      holdsOnlyCopy: () => options.topology.isOnlyDataHolder && deps.hints.pending === 0,
+    });
+    const { locator, ring } = deps;
+    this.transactions = new NodeTransactions({ locator, ring, isSingleNode }, this.#pipeline);
     this.#transactionService = new TransactionService(deps, {
-      ...leaseDeps,
+      grantor: this.#grantor,
       waits,
       waitQueues,
       unackedPops,
-      checkAllowed: checkPeer,
+      checkAllowed: options.checkPeer,
     });
-    this.#transactions = {
-      singleNode: new LocalTransactionManager({
-        replica: deps.replica,
-        locator: deps.locator,
-        clock: deps.system.clock,
-        outside: this.coordinator,
-        locks: slotLocks,
-        limits: () => deps.settings().limits,
-        isSingleNode: () => this.#isSingleNode,
-        holdsOnlyCopy: () => topology.isOnlyDataHolder && deps.hints.pending === 0,
-        unackedPops,
-      }),
-      replicated: new RingTransactionManager(deps, { records, elements }, this.coordinator, {
-        ...leaseDeps,
-        unackedPops,
-      }),
-    };
   }
 
   /** Starts serving requests from peers. */
-  start(): void {
-    this.#peerService.start();
+  start(runCommands: RunCommands): void {
+    const deps = this.#deps;
+    const { replica, ring, transport } = deps;
+    const { checkPeer } = this.#options;
+    const handle = (kind: number, category: PeerRequestCategory, run: PeerRequestHandler): void =>
+      transport.handle(kind, (request) => {
+        checkPeer(request.from, category);
+        return run(request);
+      });
+    const forwards = new ForwardService(deps, this.#pipeline, runCommands);
+    const { unackedPops } = this;
+    const commits = {
+      grantor: this.#grantor,
+      records: replica.staging,
+      replica,
+      ring,
+      unackedPops,
+    };
+    handle(pipelineKinds.forward, 'coordinate', (request) => forwards.handle(request));
+    handle(pipelineKinds.checkLeaves, 'read', ({ body }) => answerLeafChecks(deps, body));
+    handle(pipelineKinds.commit, 'keep', (request) => storeCommits(commits, request));
+    new PeerService(deps, { checkAllowed: checkPeer }).start();
     this.#transactionService.start();
   }
 
-  /** True if operations use the single-node path. */
+  /** True if new operations skip the stages that involve other nodes. */
   get isSingleNode(): boolean {
     return this.#isSingleNode;
   }
 
-  get transactions(): TransactionManager {
-    return this.#isSingleNode ? this.#transactions.singleNode : this.#transactions.replicated;
+  /** See `ClusterDeps.forward`. */
+  runOn(peer: PeerId, commands: Buffer): MaybePromise<Buffer> {
+    const member = this.#deps.ring.numberOf(peer);
+    if (member === undefined)
+      throw new RedisError('CLUSTERDOWN the node is not a member of the ring');
+    return this.#forwarder.runOn(member, commands);
   }
 
-  /**
-   * Switches between the single-node and replicated paths. Call it after every membership change.
-   */
+  /** Must be called after every membership change. */
   onMembershipChange(): void {
-    if (this.#topology.isSingleNode === this.#isSingleNode) return;
-    this.#isSingleNode = this.#topology.isSingleNode;
-    this.coordinator.switchTo(this.#activePath);
+    this.#isSingleNode = this.#options.topology.isSingleNode;
   }
 
   /** Ends the leases and blocked waits associated with a member that has gone down. */
@@ -155,54 +152,46 @@ export class Operations {
     this.#transactionService.peerDown(id);
   }
 
-  get #activePath(): CoordinatorBackend {
-    return this.#isSingleNode ? this.#paths.singleNode : this.#paths.replicated;
-  }
-
-  #createSingleNodePath({
-    replica,
-    scanner,
-    counts,
-    ...deps
-  }: RingCoordinatorDeps): CoordinatorBackend {
-    const local = new LocalCoordinator(replica, scanner, counts, {
-      nodeName: () => deps.ring.nameOf(deps.ring.self),
-      layout: () => deps.ring.version,
-      partitions: this.#topology.identity.partitions,
-      locator: deps.locator,
-      mac: deps.mac,
-      counter: (index) => deps.store.counter(index),
-      readable: () => deps.store.readable(),
-      limits: () => deps.settings().limits,
-      isSingleNode: () => this.#isSingleNode,
+  #createCoordinator(reads: DigestReads, origin: 'client' | 'nested'): Coordinator {
+    const { counts, locator, mac, replica, ring, scanner, store } = this.#deps;
+    const { ownSlots, topology } = this.#options;
+    const singleNode = new LocalCoordinator(replica, scanner, counts, {
+      nodeName: () => ring.nameOf(ring.self),
+      layout: () => ring.version,
+      partitions: topology.identity.partitions,
+      locator,
+      mac,
+      counter: (index) => store.counter(index),
+      readable: () => store.readable(),
     });
-    return {
-      inner: local,
-      batched: local,
-      settled: () => new Promise((resolve) => replica.onIdle(() => resolve())),
+    const options = { isNested: origin === 'nested', masterSlots: ownSlots };
+    const deps: NodeCoordinatorDeps = {
+      locator,
+      locks: this.#locks,
+      singleNode,
+      ring: new RingCoordinator(this.#deps, reads, options),
+      isSingleNode: () => this.#isSingleNode,
+      submit: (request) => this.#pipeline.submit(request),
     };
+    return new NodeCoordinator(deps, origin);
   }
 }
 
-function createReplicatedPath(
-  deps: RingCoordinatorDeps,
-  { writes, leaseLocks }: { readonly writes: WriteCoordinator; readonly leaseLocks: SlotLocks },
-  reads: DigestReads,
-  masterSlots: MasterSlots | undefined,
-): CoordinatorBackend {
-  const coordinator = (isBatched: boolean): Coordinator =>
-    new RingCoordinator(deps, writes, reads, { isBatched, masterSlots });
-  return {
-    inner: coordinator(false),
-    batched: coordinator(true),
-    settled: async (db, keys) => {
-      const recordKeys = keys.map((key) => deps.locator.locate(db, key));
-      // If a member was downgraded to release 5394cea, wait for transactions that started before
-      // the downgrade.
-      const mustAwaitLeases = !leaseLocks.noneLocked && !deps.ring.allSupport('transactions');
-      if (mustAwaitLeases)
-        for (const { slot } of recordKeys) await leaseLocks.whenUnlocked(slot, noop);
-      await writes.settled(recordKeys);
-    },
+/** Creates the queues of blocked clients, and wakes them when the replica's collections change. */
+function createWaitQueues({ replica, system }: RingCoordinatorDeps): WaitQueues {
+  const waitQueues = new WaitQueues((run) => system.timers.soon(run));
+  const { elements: watched } = replica;
+  watched.onElement = (element, exists) => {
+    if (waitQueues.isEmpty || !wakesBlockedClients(parseElementKey(element.storageKey), exists))
+      return;
+    waitQueues.signalReady(parentRecordKey(element).id);
   };
+  watched.onSnapshot = (meta) => waitQueues.signalReady(meta.id, Number.POSITIVE_INFINITY);
+  // Wake the blocked consumers of a deleted stream. Other blocking commands keep waiting when
+  // their key is deleted.
+  watched.onCollectionDeleted = (meta, kind) => {
+    if (kind === elementKinds.stream) waitQueues.signalReady(meta.id);
+  };
+  watched.onFlush = () => waitQueues.flushed();
+  return waitQueues;
 }

@@ -2,6 +2,7 @@
  * Creates the components that replicated operations share. Membership, the ring view, pings and
  * leadership depend on each other, so some references are bound late.
  */
+
 import { emptyBytes } from '../../base/bytes.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
@@ -54,8 +55,6 @@ export interface RingComponents extends RingCoordinatorDeps {
   readonly leadership: Leadership;
   readonly terms: MemberTerms;
   readonly lastMessages: FailedPeerDrain;
-  /** In-flight transactions that were forwarded to other members. See `LeadershipDeps`. */
-  readonly forwardedTransactions: InFlight;
   readonly retirement: LayoutRetirement;
   readonly fullDisks: FullDisks;
 }
@@ -279,7 +278,7 @@ function assembleComponents(deps: RingComponentsDeps, created: CreatedComponents
     mac: (bytes) => system.hashes.hmacSha256(ringKey, bytes),
     newestTimestamp: () => replica.peerTimestamps.newestPlausible,
     catchUp: (member) => membership.exchange.catchUp(ring.idOf(member)),
-    throttle: new Throttle(system.clock, {
+    throttle: new Throttle(system, {
       max: maxInFlightOperations,
       deadlineMs: () => Math.min(settings().timeoutMs, silenceMs),
       inFlight,
@@ -291,7 +290,6 @@ function assembleComponents(deps: RingComponentsDeps, created: CreatedComponents
       layout: () => ring.oldest,
       expectsCoordinator: (slot) => expectsCoordinator(created, slot),
       isChanging: () => created.leadership.isChanging,
-      isResuming: () => created.leadership.isResuming,
       timeoutMs: () => settings().timeoutMs,
     }),
     unreplicated: new UnreplicatedTransactions(),

@@ -221,3 +221,16 @@ function validateRecordKey(reader: ByteReader, storageKey: Buffer): RecordKey {
   if (recordKey.slot >= slotCount) throw reader.error('has an invalid slot number');
   return recordKey;
 }
+
+/** Up to this many keys are checked for duplicates pairwise, which avoids building string ids. */
+const pairwiseLimit = 8;
+
+function hasOwnHash({ memoryHash }: RecordKey, at: number, all: readonly RecordKey[]): boolean {
+  return all.findIndex((other) => other.memoryHash === memoryHash) === at;
+}
+
+export function distinctKeys(recordKeys: readonly RecordKey[]): readonly RecordKey[] {
+  const { length } = recordKeys;
+  if (length < 2 || (length <= pairwiseLimit && recordKeys.every(hasOwnHash))) return recordKeys;
+  return [...new Map(recordKeys.map((recordKey) => [recordKey.id, recordKey])).values()];
+}

@@ -11,6 +11,7 @@
  * A fallback that coordinates a write uses actors stored with the hint (rule: actor lifetime).
  * Handing off the hint retires them, and the next write creates a new actor.
  */
+
 import { emptyBytes, ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
@@ -20,7 +21,7 @@ import { mergeRecords, type Record } from '../../model/causal/record.ts';
 import { withoutFlushed } from '../../model/causal/visibility.ts';
 import { hintKey, hintRange, hintRangeAfterNode, parseHintKey } from '../engine/keys.ts';
 import type { Store } from '../engine/store.ts';
-import { type CurrentRecord, CurrentRow } from '../records/current-record.ts';
+import { CurrentRow } from '../records/current-record.ts';
 import { mergedRecordForReply, mergeIncoming, withBorrowedRecord } from '../records/incoming.ts';
 import { parseRecordKey, RecordKey } from '../records/record-key.ts';
 import type { HintKind } from '../records/record-state.ts';
@@ -139,7 +140,7 @@ export class HintStore {
   coordinate<T>(
     target: Buffer,
     recordKey: RecordKey,
-    execute: (current: CurrentRecord) => MutationResult<T>,
+    execute: (current: CurrentRow) => MutationResult<T>,
   ): MaybePromise<T> {
     const hint = hintRecordKey(target, recordKey);
     return this.#rows.change(hint, (row) => {

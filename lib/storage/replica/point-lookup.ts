@@ -3,10 +3,12 @@
  * outside a snapshot chunk has its own row, so these transactions need not load the collection.
  * Their cost is independent of its size, even when the data set far exceeds memory.
  */
+
 import type { Record } from '../../model/causal/record.ts';
 import { compareVersions } from '../../model/causal/version-vector.ts';
 import { haveSameWinner } from '../../model/causal/visibility.ts';
 import { activeSnapshots } from '../records/base-snapshots.ts';
+import type { RecordKey } from '../records/record-key.ts';
 import type { StagedRecord } from './staged-record.ts';
 
 /**
@@ -23,8 +25,6 @@ export interface LoadOptions {
   readonly canSkipLoad?: CanSkipCollectionLoad | undefined;
   /** A summary may stand in for an evicted collection (collections/summary.ts). */
   readonly usesSummaries?: boolean;
-  /** The transaction has run before, and keeps its place ahead of later commands. */
-  readonly isRerun?: boolean;
 }
 
 /**
@@ -63,22 +63,24 @@ function isLiveWithoutTtl(meta: StagedRecord): boolean {
  * For each lookup mode, decides from the local record whether loading the collection can be
  * skipped.
  */
-export const canSkipLoad: { readonly [mode in PointLookupMode]: CanSkipCollectionLoad } = {
+const canSkipLoad: { readonly [mode in PointLookupMode]: CanSkipCollectionLoad } = {
   reads: hasNoSnapshot,
   writes: (meta) => isLiveWithoutTtl(meta) && hasNoSnapshot(meta),
 };
 
 /**
- * Like `canSkipLoad`, but also requires the local record to match the quorum's. `known` holds the
- * quorum's records by key ID.
+ * Also requires the local record to match the quorum's. `quorumRecordOf` returns undefined if the
+ * local record is known to be current.
  */
 export function canSkipLoadWithQuorum(
-  known: ReadonlyMap<string, Record>,
+  quorumRecordOf: (recordKey: RecordKey) => Record | undefined,
   mode: PointLookupMode,
 ): CanSkipCollectionLoad {
   return (meta) => {
-    const record = known.get(meta.recordKey.id);
-    if (record === undefined || compareVersions(record.vv, meta.vv) !== 'equal') return false;
-    return haveSameWinner(record, meta.record) && canSkipLoad[mode](meta);
+    const record = quorumRecordOf(meta.recordKey);
+    const isCurrent =
+      record === undefined ||
+      (compareVersions(record.vv, meta.vv) === 'equal' && haveSameWinner(record, meta.record));
+    return isCurrent && canSkipLoad[mode](meta);
   };
 }

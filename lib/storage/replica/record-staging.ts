@@ -3,9 +3,10 @@
  * tick, and commits the changes atomically.
  */
 
-import { fastFlatMap, mapDefined } from '../../base/arrays.ts';
+import { appendItem, fastFlatMap, mapDefined } from '../../base/arrays.ts';
 import { assert } from '../../base/assert.ts';
 import { emptyBytes, mapKey, maxBorrowedBytes } from '../../base/bytes.ts';
+import { heartbeatMinItems } from '../../base/heartbeat-thresholds.ts';
 import {
   andThen,
   awaitAll,
@@ -14,39 +15,36 @@ import {
   noop,
   runWithCallbacks,
 } from '../../base/maybe-promise.ts';
-import type { System } from '../../base/runtime/interfaces.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import type { Record } from '../../model/causal/record.ts';
 import { holdsCollection, withoutFlushed } from '../../model/causal/visibility.ts';
+import type { VisibleValue } from '../../model/strings/update.ts';
 import { elementKinds, parseElementKey } from '../engine/element-keys.ts';
+import type { CommitWaiter } from '../engine/write-batch.ts';
+import { statusAfterOverwrite } from '../records/cleanup-index.ts';
 import { CurrentRow } from '../records/current-record.ts';
-import type { FlushTimestamps } from '../records/flush-timestamps.ts';
 import { mergeIncoming } from '../records/incoming.ts';
+import { storedCollectionKind } from '../records/meta-row.ts';
 import { parentRecordKey, type RecordKey } from '../records/record-key.ts';
-import { readRecord } from '../records/stored-record.ts';
+import { computeRecordStatus } from '../records/record-state.ts';
+import { encodeRecordRow, readRecord, readRecordStatus } from '../records/stored-record.ts';
 import { Collection } from './collections/collection.ts';
 import type { ElementTracker } from './collections/element-tracker.ts';
-import {
-  type DiskCapacity,
-  hasSpaceFor,
-  requireSpace,
-  requireSpaceForResult,
-  valueBytes,
-} from './growth.ts';
-import type { PeerTimestamps } from './peer-timestamps.ts';
+import { hasSpaceFor, requireSpace, requireSpaceForResult, valueBytes } from './growth.ts';
+import type { OverwriteDeps } from './overwrites.ts';
+import { Overwrites } from './overwrites.ts';
 import type { LoadOptions } from './point-lookup.ts';
-import type { PrunedActors } from './pruned-actors.ts';
+import type { ReplicaStore, StagedRow } from './record-store.ts';
+import { notifyWhenSettled } from './record-store.ts';
 import type { RecordWriter } from './record-writer.ts';
-import { RowBatch, type RowSink } from './rows/row-batch.ts';
+import type { PendingWrite } from './rows/overlay.ts';
+import { RowBatch } from './rows/row-batch.ts';
 import { type FindRow, nonEmpty, type RowStore } from './rows/row-store.ts';
+import type { StoredKey } from './staged-record.ts';
 import { createPlaceholderRecord, type OpenStagedRecord, StagedRecord } from './staged-record.ts';
 
-export interface RecordStagingDeps {
-  readonly system: System;
-  readonly space: DiskCapacity;
-  readonly peerTimestamps: PeerTimestamps;
-  readonly prunedActors: PrunedActors;
-  flushed(): FlushTimestamps;
+export interface RecordStagingDeps extends OverwriteDeps {
+  dropCorrupt(recordKey: RecordKey): MaybePromise<unknown>;
   /** See `FlushManager.committed`. */
   flushesCommitted(): MaybePromise<void>;
 }
@@ -56,8 +54,10 @@ export interface RecordStagingDeps {
  * seconds.
  */
 const maxLoads = 100;
+const noKeys: readonly RecordKey[] = [];
 
-export class RecordStaging {
+export class RecordStaging implements ReplicaStore {
+  readonly #overwrites: Overwrites;
   readonly #rows: RowStore;
   readonly #writer: RecordWriter;
   readonly #elements: ElementTracker;
@@ -73,25 +73,26 @@ export class RecordStaging {
     this.#writer = writer;
     this.#elements = elements;
     this.#deps = deps;
+    this.#overwrites = new Overwrites(rows, writer, deps);
   }
 
   /**
    * Runs `body` in a single tick once the rows and elements of these keys are in memory. `open`
    * also works for any other key that is in memory. See point-lookup.ts for `options`.
    */
-  withKeys<T>(
+  load<T>(
     recordKeys: readonly RecordKey[],
     nowMs: number,
     body: (open: OpenStagedRecord) => T,
     options: LoadOptions = {},
   ): MaybePromise<T> {
     const { collections } = this.#elements;
-    const { canSkipLoad, usesSummaries = false, isRerun = false } = options;
+    const { canSkipLoad, usesSummaries = false } = options;
     const needsLoad = (recordKey: RecordKey, found: Buffer | undefined): boolean =>
       found !== undefined &&
       this.#lacksElements(recordKey, found) &&
       !(usesSummaries && collections.findSummarized(recordKey)) &&
-      canSkipLoad?.(this.stage(recordKey, found, nowMs)) !== true;
+      canSkipLoad?.(this.#recordOf(recordKey, found, nowMs)) !== true;
     const run = (find: FindRow): MaybePromise<T> => {
       const missing = recordKeys.filter((recordKey) => needsLoad(recordKey, find(recordKey)));
       if (missing.length === 0) {
@@ -99,7 +100,7 @@ export class RecordStaging {
         return body((recordKey, flushedBy) => {
           const found = find(recordKey);
           return found && !needsLoad(recordKey, found)
-            ? this.stage(recordKey, found, nowMs, flushedBy, usesSummaries)
+            ? this.#recordOf(recordKey, found, nowMs, flushedBy, usesSummaries)
             : undefined;
         });
       }
@@ -108,16 +109,14 @@ export class RecordStaging {
         .then(() =>
           recordKeys.every((recordKey) => find(recordKey) !== undefined)
             ? run(find)
-            : this.withKeys(recordKeys, nowMs, body, options),
+            : this.load(recordKeys, nowMs, body, options),
         )
         .finally(unpin);
     };
     // Keys stay locked while their elements load, so that later commands cannot overtake this one.
     const isReady = (find: FindRow): boolean =>
       !recordKeys.some((recordKey) => needsLoad(recordKey, find(recordKey)));
-    // A transaction requests element keys only after a first run, so it keeps its queue position.
-    const isContinuation = isRerun || recordKeys.some(({ isElement }) => isElement);
-    return this.#rows.withKeys(recordKeys, run, { isReady, isContinuation }) as MaybePromise<T>;
+    return this.#rows.withKeys(recordKeys, run, { isReady }) as MaybePromise<T>;
   }
 
   #loadInBackground(recordKeys: readonly RecordKey[], find: FindRow): void {
@@ -151,7 +150,7 @@ export class RecordStaging {
   hasElement(element: RecordKey): MaybePromise<boolean> {
     const meta = parentRecordKey(element);
     const { kind, name } = parseElementKey(element.storageKey);
-    return this.withKeys([meta], this.#deps.system.clock.wallMs(), (open) => {
+    return this.load([meta], this.#deps.system.clock.wallMs(), (open) => {
       const elements = open(meta)?.collection.of(elementKinds[kind]);
       return elements?.has(mapKey(name)) === true;
     });
@@ -161,7 +160,7 @@ export class RecordStaging {
   recheck(meta: RecordKey): void {
     this.#elements.markCleared(meta);
     const nowMs = this.#deps.system.clock.wallMs();
-    runWithCallbacks(() => this.withKeys([meta], nowMs, (open) => open(meta)), noop, noop);
+    runWithCallbacks(() => this.load([meta], nowMs, (open) => open(meta)), noop, noop);
   }
 
   /**
@@ -173,7 +172,7 @@ export class RecordStaging {
     const isLong = found !== undefined && found.length > maxBorrowedBytes;
     if (isLong && this.#rows.isBusy(recordKey)) return undefined;
     if (found === undefined || this.#lacksElements(recordKey, found)) return undefined;
-    return this.stage(recordKey, found, nowMs, flushedBy);
+    return this.#recordOf(recordKey, found, nowMs, flushedBy);
   }
 
   /**
@@ -194,7 +193,7 @@ export class RecordStaging {
    * Creates a staged record from `found`, the key's latest row. An empty buffer means that the key
    * is absent.
    */
-  stage(
+  #recordOf(
     recordKey: RecordKey,
     found: Buffer,
     nowMs: number,
@@ -224,59 +223,106 @@ export class RecordStaging {
     return !recordKey.isElement && this.#elements.collections.needsLoad(recordKey, nonEmpty(found));
   }
 
-  /** Throws `full` if these changes add much data, and the disk has no space for it. */
-  requireSpaceFor(changed: readonly StagedRecord[]): void {
+  stage(changed: readonly StagedRecord[], isOnlyCopy: boolean): readonly StagedRow[] {
     let bytes = 0;
     for (const { record, row } of changed) bytes += valueBytes(record) - (row?.length ?? 0);
     requireSpaceForResult(this.#deps.space, bytes);
+    return this.#encodeAll(changed, isOnlyCopy);
   }
 
-  /**
-   * Commits a transaction's changes atomically. Call in the tick in which it executed. Any
-   * uncommitted writes that it read commit no later than this.
-   */
-  commit(
-    changed: readonly StagedRecord[],
-    isSingleNode: () => boolean = () => false,
-  ): MaybePromise<void> {
-    const stored = this.#writeAll(changed, isSingleNode);
-    // Commits never succeed synchronously, so the write was rejected. Invalidate the loads that
-    // already recorded it.
-    if (stored instanceof Deferred && !stored.pending) {
-      for (const { recordKey } of changed) this.#elements.collections.invalidateLoad(recordKey);
+  #encodeAll(changed: readonly StagedRecord[], isOnlyCopy: boolean): readonly StagedRow[] {
+    return mapDefined(changed, ({ recordKey, row, stored, record }) => {
+      if (changed.length >= heartbeatMinItems) this.#rows.heartbeat();
+      const isGone = isOnlyCopy && recordKey.isElement && record.siblings.length === 0;
+      if (!isGone) return this.encode(recordKey, row, stored, record);
+      return row && { recordKey, previous: row, row: emptyBytes, status: undefined };
+    });
+  }
+
+  /** Encodes `record` as the row that replaces `previous`, with its new state and cleanup time. */
+  encode(
+    recordKey: RecordKey,
+    previous: Buffer | undefined,
+    { localActors, nowMs }: Pick<StoredKey, 'localActors' | 'nowMs'>,
+    record: Record,
+  ): StagedRow {
+    const { pruneCandidates, system } = this.#deps;
+    const before = previous && readRecordStatus(previous);
+    const status = statusAfterOverwrite(before, computeRecordStatus(record, nowMs));
+    const stored = { state: status.state, dueAtMs: status.dueAtMs, localActors, record };
+    pruneCandidates.consider(recordKey, record.vv);
+    const row = encodeRecordRow(recordKey.storageKey, stored, system.hashes.crc32);
+    return { recordKey, previous, row, status };
+  }
+
+  stageOverwrite(recordKey: RecordKey, value: VisibleValue): StagedRow | undefined {
+    return this.#overwrites.overwrite(recordKey, value);
+  }
+
+  stageSuccessors(
+    incoming: readonly { readonly recordKey: RecordKey; readonly bytes: Buffer }[],
+  ): readonly StagedRow[] | undefined {
+    if (incoming.length >= heartbeatMinItems) return undefined;
+    let rows: StagedRow[] = [];
+    let totalBytes = 0;
+    for (const { recordKey, bytes } of incoming) {
+      totalBytes += bytes.length;
+      if (!hasSpaceFor(this.#deps.space, totalBytes)) return undefined;
+      const staged = this.#overwrites.successor(recordKey, bytes);
+      if (staged === undefined) return undefined;
+      rows = appendItem(rows, staged);
     }
-    return stored;
+    return rows;
   }
 
-  #writeAll(changed: readonly StagedRecord[], isSingleNode: () => boolean): MaybePromise<void> {
-    const [first] = changed;
-    if (first === undefined) return undefined;
-    if (changed.length === 1)
-      return this.#write(this.#rows, first, isSingleNode)?.afterCommit(undefined);
+  write(rows: readonly StagedRow[], waiter: CommitWaiter): void {
+    const only = rows.length === 1 ? rows[0] : undefined;
+    if (only !== undefined) {
+      const pending = this.writeOne(only);
+      if (pending.hasFailed) this.#onRejected(rows);
+      pending.listen(waiter);
+      return;
+    }
     const batch = new RowBatch();
-    for (const staged of changed) {
+    const corruptRows = fastFlatMap(rows, (staged) => this.#corruptRowsDeletedBy(staged));
+    for (const { recordKey, previous, row, status } of rows) {
       this.#rows.heartbeat();
-      this.#write(batch, staged, isSingleNode);
+      this.#writer.store(batch, recordKey, previous, nonEmpty(row), status);
     }
-    return this.#rows.writeAll(batch);
+    const stored = this.#rows.writeAll(batch);
+    // Commits never succeed synchronously.
+    if (stored instanceof Deferred && !stored.pending) this.#onRejected(rows);
+    this.#dropCorrupt(corruptRows);
+    notifyWhenSettled(stored, waiter);
   }
 
-  #write<T>(sink: RowSink<T>, staged: StagedRecord, isSingleNode: () => boolean): T | undefined {
-    const { recordKey, row, stored, record } = staged;
-    // On a single node no replica can resurrect an element, so no tombstone is needed.
-    const isGone = recordKey.isElement && record.siblings.length === 0 && isSingleNode();
-    if (!isGone) return this.#writer.replace(sink, recordKey, row, stored, record);
-    return row === undefined ? undefined : this.#writer.write(sink, recordKey, row, undefined);
+  writeOne(staged: StagedRow): PendingWrite {
+    const { recordKey, previous, row, status } = staged;
+    const corruptRows = this.#corruptRowsDeletedBy(staged);
+    const pending = this.#writer.store(this.#rows, recordKey, previous, nonEmpty(row), status);
+    if (corruptRows.length > 0) this.#dropCorrupt(corruptRows);
+    return pending;
   }
 
-  /**
-   * Merges the records of a transaction from peer `from` and stores them in one batch. `onApplied`
-   * is called in the tick in which they take effect locally. With `ifFits`, fails with `full` if
-   * they add more data than the disk has space for.
-   */
+  /** Invalidates the collection loads that have already recorded a write that was then rejected. */
+  #onRejected(rows: readonly StagedRow[]): void {
+    for (const { recordKey } of rows) this.#elements.collections.invalidateLoad(recordKey);
+  }
+
+  /** A deleted collection takes its corrupt rows along, so that those elements can be written again. */
+  #corruptRowsDeletedBy({ recordKey, previous, row }: StagedRow): readonly RecordKey[] {
+    if (recordKey.isElement || previous === undefined) return noKeys;
+    const isDeleted = storedCollectionKind(previous) !== 0 && storedCollectionKind(row) === 0;
+    return isDeleted ? this.#elements.collections.corruptRowsOf(recordKey) : noKeys;
+  }
+
+  #dropCorrupt(recordKeys: readonly RecordKey[]): void {
+    for (const key of recordKeys) runWithCallbacks(() => this.#deps.dropCorrupt(key), noop, noop);
+  }
+
   merge(
     incoming: readonly { readonly recordKey: RecordKey; readonly record: Record }[],
-    onApplied: () => void,
+    onMerged: (merged: readonly StagedRecord[]) => void,
     from: string,
     ifFits = false,
   ): MaybePromise<void> {
@@ -292,7 +338,7 @@ export class RecordStaging {
         this.#rows.heartbeat();
         const found = find(recordKey);
         assert(found !== undefined, 'the rows of all locked keys must be in memory');
-        const staged = this.stage(recordKey, found, nowMs);
+        const staged = this.#recordOf(recordKey, found, nowMs);
         const unflushed = withoutFlushed(record, flushed().of(recordKey.db));
         const merged = mergeIncoming(staged, prunedActors.strip(recordKey, unflushed));
         if (checksSpace && merged !== undefined) {
@@ -303,12 +349,10 @@ export class RecordStaging {
       });
       requireSpace(space, growthBytes);
       const changed = read.filter(({ isChanged }) => isChanged);
-      const store = (): MaybePromise<void> => this.commit(changed);
-      const done =
-        changed.length > 0
-          ? this.#elements.asRemoteWrite(from, store)
-          : this.#awaitSuperseding(read);
-      onApplied();
+      onMerged(read);
+      if (changed.length === 0) return { done: this.#awaitSuperseding(read) };
+      const done = new Deferred<void>();
+      this.#elements.asRemoteWrite(from, () => this.write(this.#encodeAll(changed, false), done));
       return { done };
     });
     return andThen(stored, ({ done }) => done);

@@ -7,50 +7,28 @@
  * commit so that no client sees data that a crash could undo. If a commit fails, the overlay is
  * dropped and the epoch is renewed in the same tick.
  */
+
 import { ownedCopy } from '../../base/bytes.ts';
 import { andThen, type MaybePromise, noop, runWithCallbacks } from '../../base/maybe-promise.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import { runTimeSliced } from '../../base/runtime/time-slicing.ts';
 import type { HybridClock, Timestamp } from '../../model/causal/hybrid-clock.ts';
-import { overwriteTimestamp, peekExpiry, peekMaxTimestamp } from '../../model/causal/overwrite.ts';
-import { plainSibling, putCoveringAll, type Record } from '../../model/causal/record.ts';
-import { holdsCollection, withoutFlushed } from '../../model/causal/visibility.ts';
+import type { Record } from '../../model/causal/record.ts';
+import { withoutFlushed } from '../../model/causal/visibility.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import type { Store } from '../engine/store.ts';
 import { ActorAllocator } from '../records/actor-allocator.ts';
-import { statusAfterOverwrite } from '../records/cleanup-index.ts';
-import {
-  type CurrentRecord,
-  type CurrentRow,
-  type DotSource,
-  LazyRecord,
-} from '../records/current-record.ts';
+import { type CurrentRow, type DotSource, LazyRecord } from '../records/current-record.ts';
 import type { FlushTimestamps } from '../records/flush-timestamps.ts';
 import { mergedRecordForReply, mergeIncoming, withBorrowedRecord } from '../records/incoming.ts';
 import { storedCollectionKind } from '../records/meta-row.ts';
 import type { RecordKey } from '../records/record-key.ts';
-import { liveRecordStatus, type RecordStatus } from '../records/record-state.ts';
-import {
-  encodeOverwriteRow,
-  encodeRecordRow,
-  epochOf,
-  localActorIndex,
-  readRecordStatus,
-  recordStart,
-  rowFromEncodedRecord,
-} from '../records/stored-record.ts';
 import type { CollectionDiscovery } from './collections/collection-discovery.ts';
 import { CollectionPreloader } from './collections/collection-preloader.ts';
 import { ElementTracker } from './collections/element-tracker.ts';
 import { FlushManager } from './flush-manager.ts';
-import {
-  type DiskCapacity,
-  hasSpaceFor,
-  requireSpace,
-  requireSpaceForResult,
-  valueBytes,
-} from './growth.ts';
+import { type DiskCapacity, hasSpaceFor, requireSpace, valueBytes } from './growth.ts';
 import { PeerTimestamps } from './peer-timestamps.ts';
 import { VectorPruneCandidates } from './prune-candidates.ts';
 import { PrunedActors } from './pruned-actors.ts';
@@ -62,7 +40,6 @@ import type { PendingWrite } from './rows/overlay.ts';
 import type { RecordObserver } from './rows/record-observer.ts';
 import {
   nameCacheShare,
-  nonEmpty,
   type RowOperationResult,
   RowStore,
   type RowStoreOptions,
@@ -89,7 +66,6 @@ interface RowState {
 }
 
 export class Replica {
-  readonly #system: System;
   readonly #space: DiskCapacity;
   readonly #flushes: FlushManager;
   readonly #observer: RecordObserver | undefined;
@@ -112,7 +88,6 @@ export class Replica {
 
   constructor(store: Store, system: System, clock: HybridClock, options: ReplicaOptions) {
     const { databases, observer, slotCounts } = options;
-    this.#system = system;
     this.#space = store.space;
     this.background = options.background;
     this.actors = new ActorAllocator(system.random);
@@ -159,11 +134,11 @@ export class Replica {
     const { peerTimestamps } = this;
     const flushesCommitted = (): MaybePromise<void> => this.#flushes.committed();
     const stagingDeps = {
+      ...deps,
+      dropCorrupt: (recordKey: RecordKey) => this.maintenance.dropCorrupt(recordKey),
       space: store.space,
-      system,
       peerTimestamps,
       prunedActors: this.prunedActors,
-      flushed,
       flushesCommitted,
     };
     this.staging = new RecordStaging(this.rows, this.#writer, this.elements, stagingDeps);
@@ -241,7 +216,7 @@ export class Replica {
    */
   mutate<T>(
     recordKey: RecordKey,
-    execute: (current: CurrentRecord) => MutationResult<T>,
+    execute: (current: CurrentRow) => MutationResult<T>,
     access: 'change' | 'overwrite' = 'change',
   ): MaybePromise<T> {
     const change = (
@@ -262,17 +237,6 @@ export class Replica {
       const rowCopy = ownedCopy(row);
       return andThen(this.#withCollection(recordKey, rowCopy), () => change(rowCopy, pending));
     });
-  }
-
-  /**
-   * Returns the mutation unchanged, or throws `full` if it adds a large amount of data that does
-   * not fit on disk.
-   */
-  ifFits<T extends MutationResult<unknown>>(current: CurrentRecord, mutation: T): T {
-    const bytes = mutation.record === undefined ? 0 : valueBytes(mutation.record);
-    if (hasSpaceFor(this.#space, bytes)) return mutation;
-    requireSpaceForResult(this.#space, bytes - valueBytes(current.record));
-    return mutation;
   }
 
   /**
@@ -299,16 +263,8 @@ export class Replica {
     current: CurrentRow,
     record: Record,
   ): PendingWrite {
-    const { collections } = this.elements;
-    const deletesCollection =
-      row !== undefined && storedCollectionKind(row) !== 0 && !holdsCollection(record);
-    const corruptRows = deletesCollection ? collections.corruptRowsOf(recordKey) : [];
-    const pending = this.#writer.replace(this.rows, recordKey, row, current, record);
-    if (pending.hasFailed) collections.invalidate(recordKey);
-    // Delete the collection's corrupt element rows too, so that those elements can be written
-    // again.
-    for (const corruptRow of corruptRows)
-      runWithCallbacks(() => this.maintenance.dropCorrupt(corruptRow), noop, noop);
+    const pending = this.staging.writeOne(this.staging.encode(recordKey, row, current, record));
+    if (pending.hasFailed) this.elements.collections.invalidate(recordKey);
     return pending;
   }
 
@@ -317,69 +273,6 @@ export class Replica {
     return andThen(this.elements.collections.load(recordKey, row), () =>
       this.#withCollection(recordKey, row),
     );
-  }
-
-  /**
-   * Fast path for an unconditional SET: replaces all siblings, usually without decoding them.
-   * `value` may be borrowed. Returns undefined if the row is not in memory, the key is a collection
-   * or the value has already expired; use `mutate` then.
-   */
-  overwrite(recordKey: RecordKey, value: VisibleValue): PendingWrite | undefined {
-    const found = this.#hasExpired(value.expireAtMs)
-      ? undefined
-      : this.rows.peekForUpdate(recordKey);
-    if (found === undefined) return undefined;
-    const existing = nonEmpty(found);
-    if (existing !== undefined && storedCollectionKind(existing) !== 0) return undefined;
-    const status = statusAfterOverwrite(
-      existing && readRecordStatus(existing),
-      liveRecordStatus(value.expireAtMs),
-    );
-    const row =
-      this.#encodeOverwriteFast(recordKey, existing, value, status) ??
-      this.#encodeOverwrite(recordKey, existing, value, status);
-    return this.#writer.store(this.rows, recordKey, existing, row, status);
-  }
-
-  /**
-   * Builds the new row directly from the old row's bytes. Returns undefined if the record must be
-   * decoded.
-   */
-  #encodeOverwriteFast(
-    recordKey: RecordKey,
-    existing: Buffer | undefined,
-    { bytes, expireAtMs }: VisibleValue,
-    status: RecordStatus,
-  ): Buffer | undefined {
-    const { actors } = this;
-    const { clock } = this.dotSource;
-    const writer = existing === undefined ? -1 : localActorIndex(existing, clock.last);
-    if (existing === undefined || writer < 0 || epochOf(existing) !== actors.epoch)
-      return undefined;
-    const timestamp = clock.tick(this.#system.clock.wallMs());
-    const write = { actorIndex: writer, timestamp, expireAtMs, bytes };
-    return encodeOverwriteRow(
-      recordKey.storageKey,
-      existing,
-      write,
-      status,
-      this.#system.hashes.crc32,
-    );
-  }
-
-  #encodeOverwrite(
-    recordKey: RecordKey,
-    existing: Buffer | undefined,
-    { bytes, expireAtMs }: VisibleValue,
-    status: RecordStatus,
-  ): Buffer {
-    const current = this.#writer.current(recordKey, existing);
-    const dot = current.issue(current.vv);
-    const record = putCoveringAll(current, plainSibling(dot, bytes, expireAtMs));
-    this.pruneCandidates.consider(recordKey, record.vv);
-    const { state, dueAtMs } = status;
-    const stored = { state, dueAtMs, localActors: current.localActors, record };
-    return encodeRecordRow(recordKey.storageKey, stored, this.#system.hashes.crc32);
   }
 
   /**
@@ -427,39 +320,6 @@ export class Replica {
         return andThen(this.#flushes.committed(), () => step);
       }),
     );
-  }
-
-  /**
-   * Fast path for replication: a single-value record that supersedes the local one is stored
-   * without decoding. `record` is encoded and may be borrowed. Returns undefined for any other
-   * record, or if the local row is not in memory; use `merge` then.
-   */
-  applySuccessor(recordKey: RecordKey, record: Buffer): PendingWrite | undefined {
-    if (!hasSpaceFor(this.#space, record.length)) return undefined;
-    const found = this.prunedActors.has(recordKey) ? undefined : this.rows.peekForUpdate(recordKey);
-    if (found === undefined) return undefined;
-    const existing = nonEmpty(found);
-    const timestamp = overwriteTimestamp(
-      record,
-      existing,
-      existing === undefined ? 0 : recordStart(existing),
-    );
-    if (timestamp <= this.flushed.of(recordKey.db)) return undefined;
-    const expireAtMs = peekExpiry(record);
-    if (this.#hasExpired(expireAtMs)) return undefined;
-    if (!this.peerTimestamps.observeNewest(peekMaxTimestamp(record))) return undefined;
-    const status = statusAfterOverwrite(
-      existing && readRecordStatus(existing),
-      liveRecordStatus(expireAtMs),
-    );
-    const row = rowFromEncodedRecord(
-      recordKey.storageKey,
-      record,
-      status,
-      existing,
-      this.#system.hashes.crc32,
-    );
-    return this.#writer.store(this.rows, recordKey, existing, row, status);
   }
 
   #merge(
@@ -540,9 +400,5 @@ export class Replica {
   /** Calls `run` once no operation is waiting for a disk read. */
   onIdle(run: () => void): void {
     this.rows.onIdle(run);
-  }
-
-  #hasExpired(expireAtMs: number): boolean {
-    return expireAtMs !== 0 && expireAtMs <= this.#system.clock.wallMs();
   }
 }

@@ -1,21 +1,24 @@
 /**
  * A key within a transaction: its stored record plus the transaction's uncommitted changes. It is
  * valid for a single tick, in which the transaction executes and passes its changes to
- * `RecordStaging.commit`.
+ * `RecordStore.stage`.
  */
+
 import { assert } from '../../base/assert.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import { emptyRecord, type Record, type Sibling, siblingKind } from '../../model/causal/record.ts';
+import { newWinnerView, peekWinner } from '../../model/causal/record-codec.ts';
 import {
   type Dot,
   emptyVersionVector,
   type VersionVector,
 } from '../../model/causal/version-vector.ts';
-import { holdsCollection, visibleSibling } from '../../model/causal/visibility.ts';
+import { holdsCollection, visibleSibling, winningSibling } from '../../model/causal/visibility.ts';
 import { type LocalActors, noActors } from '../records/actor-allocator.ts';
 import type { CurrentRecord } from '../records/current-record.ts';
 import { storedCollectionKind } from '../records/meta-row.ts';
 import type { RecordKey } from '../records/record-key.ts';
+import { recordStart } from '../records/stored-record.ts';
 import { Collection } from './collections/collection.ts';
 
 /** A stored record that can allocate dots for its key. Implemented by `CurrentRow`. */
@@ -41,6 +44,8 @@ interface FindCollection {
   find(recordKey: RecordKey, row: Buffer | undefined): Collection | undefined;
 }
 
+const winnerView = newWinnerView();
+
 export class StagedRecord implements CurrentRecord {
   readonly recordKey: RecordKey;
   readonly stored: StoredKey;
@@ -60,6 +65,8 @@ export class StagedRecord implements CurrentRecord {
    * True for an empty placeholder of a collection whose elements may be looked up speculatively.
    */
   mayLookUp = false;
+  /** True if the stored row is corrupt and is being treated as absent. */
+  isCorrupt = false;
   readonly #collections: FindCollection | undefined;
   readonly #initialCollection: Collection | undefined;
 
@@ -113,12 +120,12 @@ export class StagedRecord implements CurrentRecord {
   }
 
   get elements(): VersionVector {
-    const isPlain = this.#collection === undefined && !this.#holdsCollection();
-    return isPlain ? emptyVersionVector : this.collection.seen;
+    const isPlain = this.#collection === undefined && !this.holdsCollection();
+    return isPlain ? this.stored.elements : this.collection.seen;
   }
 
   /** This runs for every plain write, so the common case avoids decoding the row. */
-  #holdsCollection(): boolean {
+  holdsCollection(): boolean {
     const { row } = this;
     if (this.#matchesStored() && (row === undefined || storedCollectionKind(row) === 0))
       return false;
@@ -138,6 +145,15 @@ export class StagedRecord implements CurrentRecord {
     }
     const { visibleSibling } = this;
     return visibleSibling?.kind === siblingKind.collection ? (visibleSibling.bytes[0] ?? 0) : 0;
+  }
+
+  /** The expiry of the winning sibling, even if it has passed, or 0 if there is none. */
+  get expireAtMs(): number {
+    const { row } = this;
+    if (!this.#matchesStored()) return winningSibling(this.record.siblings)?.expireAtMs ?? 0;
+    if (row === undefined) return 0;
+    const { expireAtMs, siblings } = peekWinner(row, recordStart(row), winnerView);
+    return siblings === 0 ? 0 : expireAtMs;
   }
 
   /** The dots of the record's siblings. */
@@ -212,4 +228,11 @@ export function createPlaceholderRecord(
   const current = { ...record, nowMs, record, elements: emptyVersionVector };
   const stored = { ...current, localActors: noActors, issue };
   return new StagedRecord(recordKey, undefined, { ...stored, issueFor: issue }, noElements);
+}
+
+/** Stages a record that has neither a readable row nor a cached collection. */
+export function createDetachedRecord(recordKey: RecordKey, stored: StoredKey): StagedRecord {
+  const collection = new Collection(0);
+  collection.seen = stored.elements;
+  return new StagedRecord(recordKey, undefined, stored, undefined, collection);
 }

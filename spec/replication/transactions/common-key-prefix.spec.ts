@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { commonKeyPrefix } from '../../../lib/replication/transactions/common-key-prefix.ts';
+import { commonKeyPrefix } from '../../../lib/replication/pipeline/common-key-prefix.ts';
 
 describe('common key prefix', () => {
   const cases: readonly (readonly [string, string])[] = [

@@ -5,18 +5,18 @@ import { Deferred, type MaybePromise } from '../../../lib/base/maybe-promise.ts'
 import { InFlight } from '../../../lib/cluster/leadership/in-flight.ts';
 import type { PeerRequestHandler } from '../../../lib/cluster/transport/transport.ts';
 import { SlotLocks } from '../../../lib/replication/coordinator/common/slot-locks.ts';
-import { LeaseClient, LeaseGrantor } from '../../../lib/replication/transactions/leases.ts';
-import { transactionKinds } from '../../../lib/replication/transactions/peer-kinds.ts';
 import {
   encodeCommit,
   encodeLeaseId,
   encodeLeaseRequest,
   encodeLeaseResponse,
-} from '../../../lib/replication/transactions/transaction-messages.ts';
+} from '../../../lib/replication/pipeline/lease-messages.ts';
+import { LeaseClient, LeaseGrantor } from '../../../lib/replication/pipeline/leases.ts';
 import {
   type SharedTransactionState,
   TransactionService,
-} from '../../../lib/replication/transactions/transaction-service.ts';
+} from '../../../lib/replication/pipeline/transaction-service.ts';
+import { transactionKinds } from '../../../lib/replication/transactions/peer-kinds.ts';
 import { KeyLocator } from '../../../lib/storage/records/record-key.ts';
 import { ManualTime } from '../../support/manual-time.ts';
 import { ReplicationHarness } from '../coordinator/replication-harness.ts';

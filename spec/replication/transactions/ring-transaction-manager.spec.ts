@@ -5,18 +5,18 @@ import { coordinatorKinds } from '../../../lib/replication/coordinator/common/pe
 import { SlotLocks } from '../../../lib/replication/coordinator/common/slot-locks.ts';
 import { DigestReads } from '../../../lib/replication/coordinator/reads/digest-reads.ts';
 import { ElementReads } from '../../../lib/replication/coordinator/reads/element-reads.ts';
+import {
+  decodeCommit,
+  encodeLeaseRequest,
+} from '../../../lib/replication/pipeline/lease-messages.ts';
+import {
+  type SharedTransactionState,
+  TransactionService,
+} from '../../../lib/replication/pipeline/transaction-service.ts';
 import { transactionKinds } from '../../../lib/replication/transactions/peer-kinds.ts';
 import { decodeCommitWithPops } from '../../../lib/replication/transactions/pop-messages.ts';
 import { RingTransactionManager } from '../../../lib/replication/transactions/ring-transaction-manager.ts';
 import type { Transaction } from '../../../lib/replication/transactions/transaction.ts';
-import {
-  decodeCommit,
-  encodeLeaseRequest,
-} from '../../../lib/replication/transactions/transaction-messages.ts';
-import {
-  type SharedTransactionState,
-  TransactionService,
-} from '../../../lib/replication/transactions/transaction-service.ts';
 import { UnackedPops } from '../../../lib/replication/transactions/unacked-pops.ts';
 import type { RecordKey } from '../../../lib/storage/records/record-key.ts';
 import {

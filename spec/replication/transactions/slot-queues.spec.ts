@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { Deferred, noop } from '../../../lib/base/maybe-promise.ts';
-import { SlotQueues } from '../../../lib/replication/transactions/slot-queues.ts';
+import { SlotQueues } from '../../../lib/replication/pipeline/slot-queues.ts';
 
 interface Named {
   readonly name: string;

@@ -1,9 +1,8 @@
 /**
- * Incoming keys and values are borrowed: their buffer is reused in the next tick. A write that
- * still needs them after the call returns copies them once at the entry point, which is the
- * `Coordinator` implementation for clients and `PeerService` for peers. Code below those never
- * needs to copy.
+ * Incoming keys and values are borrowed: their buffer is reused in the next tick. A write that has
+ * not executed when its call returns copies them.
  */
+
 import { ownedCopy, pooledCopy } from '../../../base/bytes.ts';
 import type { Update } from '../../../model/strings/update.ts';
 import type { PutRequest } from './coordinator.ts';

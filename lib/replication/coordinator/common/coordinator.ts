@@ -6,6 +6,7 @@
  * `borrows` is set. Operations fail with a RedisError (`CLUSTERDOWN`, `UNCERTAIN`, `MISCONF`, ...),
  * which is thrown if the call completes synchronously and rejects the promise otherwise.
  */
+
 import type { MaybePromise } from '../../../base/maybe-promise.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import type { VersionVector } from '../../../model/causal/version-vector.ts';
@@ -32,7 +33,11 @@ export interface WriteOptions {
    * The causal context of the write (TRACK). By default, a write supersedes everything that the
    * coordinator holds.
    */
-  readonly context?: VersionVector;
+  readonly context?: VersionVector | undefined;
+  /** Set if the caller uses `UpdateResult.vv`, which a remote coordinator otherwise omits. */
+  readonly returnsContext?: boolean;
+  /** Set if the caller uses `UpdateResult.isCreation`. */
+  readonly detectsCreation?: boolean;
 }
 
 export interface UpdateResult {
@@ -50,6 +55,8 @@ export interface UpdateResult {
   readonly after: VisibleValue | undefined;
   /** The caller's new causal context: its previous context plus this write. */
   readonly vv: VersionVector;
+  /** True if the key did not exist before the update. */
+  readonly isCreation?: boolean;
 }
 
 export interface PutRequest {
@@ -140,18 +147,6 @@ export interface Coordinator {
   put(db: number, key: Buffer, request: PutRequest): MaybePromise<VersionVector>;
 
   /**
-   * Runs `body` with the slots of `keys` locked against other client operations (EXEC, MSETNX).
-   * `body` must use the coordinator passed to it. The locks are held until its result settles, so
-   * it should wrap promises that only wait for the disk in an array or object, which is not
-   * awaited.
-   */
-  exclusive<T>(
-    db: number,
-    keys: readonly Buffer[],
-    body: (inner: Coordinator) => MaybePromise<T>,
-  ): MaybePromise<T>;
-
-  /**
    * Returns a page of live keys. Keys with the same (slot, hash32) are never split across pages.
    */
   scan(db: number, cursor: bigint, count: number, scope?: KeyspaceScope): MaybePromise<KeyScanPage>;
@@ -179,3 +174,6 @@ export interface Coordinator {
   /** Implements DYN.EXPLAIN for the key, or for one of its elements if `element` is given. */
   explain(db: number, key: Buffer, element?: Element): MaybePromise<KeyExplanation>;
 }
+
+/** The operations that do not pass through the write pipeline. */
+export type KeyspaceReader = Omit<Coordinator, 'update' | 'put'>;

@@ -1,9 +1,3 @@
-/**
- * Request deadlines: `request-timeout-ms`, extended for large values, which take longer to send and
- * store.
- */
-import { RedisError } from '../../../base/errors.ts';
-import type { MaybePromise } from '../../../base/maybe-promise.ts';
 import type { System, Timer } from '../../../base/runtime/interfaces.ts';
 import type { OperationSettings } from './deps.ts';
 import type { TimeoutQueue } from './timeout-queue.ts';
@@ -17,7 +11,11 @@ export function timeoutForSize(
   { settings }: { readonly settings: () => OperationSettings },
   valueBytes: number,
 ): number {
-  return settings().timeoutMs + Math.floor(valueBytes / bytesPerMs);
+  return settings().timeoutMs + transferMs(valueBytes);
+}
+
+export function transferMs(bytes: number): number {
+  return Math.floor(bytes / bytesPerMs);
 }
 
 /**
@@ -37,23 +35,4 @@ export function atDeadline(
   if (valueBytes < negligibleMs * bytesPerMs) return deps.deadline.add({ onTimeout: run }, sinceMs);
   const elapsedMs = deps.system.clock.monotonicMs() - sinceMs;
   return deps.system.timers.after(Math.max(0, timeoutForSize(deps, valueBytes) - elapsedMs), run);
-}
-
-export const requestExpiredMessage = 'CLUSTERDOWN the request timed out before it could start';
-
-/**
- * Wraps `run` so that it throws if called more than `timeoutMs` from now. Used for queued peer
- * requests: by then the sender has reported a timeout to its client, and later writes may have been
- * applied.
- */
-export function withStartDeadline<T>(
-  { clock }: Pick<System, 'clock'>,
-  timeoutMs: number,
-  run: () => MaybePromise<T>,
-): () => MaybePromise<T> {
-  const deadlineMs = clock.monotonicMs() + timeoutMs;
-  return () => {
-    if (clock.monotonicMs() > deadlineMs) throw new RedisError(requestExpiredMessage);
-    return run();
-  };
 }

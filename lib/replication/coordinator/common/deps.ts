@@ -1,4 +1,5 @@
 /** Types that the dependency interfaces of several ring operations share. */
+
 import type { Hash64 } from '../../../base/keyed-hash.ts';
 import type { System } from '../../../base/runtime/interfaces.ts';
 import type { Leadership } from '../../../cluster/leadership/leadership.ts';
@@ -32,6 +33,7 @@ export interface SlotHashes {
   /** True if the hashes reflect all committed records. */
   readonly complete: boolean;
   slot(slot: number): Hash64;
+  readLeaf(db: number, leaf: number, target: Hash64): void;
 }
 
 /** Dependencies for sending requests to other members with a timeout. */

@@ -4,9 +4,9 @@
  * delays its reply until the value has expired on all members; otherwise a later read through
  * another node could return the value again.
  */
+
 import { Deferred, type MaybePromise } from '../../../base/maybe-promise.ts';
 import type { Clock, System } from '../../../base/runtime/interfaces.ts';
-import type { Sibling } from '../../../model/causal/record.ts';
 import type { VisibleValue } from '../../../model/strings/update.ts';
 
 export class ExpiryBarrier {
@@ -35,20 +35,10 @@ export class ExpiryBarrier {
     return this.#waitUntilExpired(value.expireAtMs).then(() => undefined);
   }
 
-  /**
-   * Waits until no sibling has expired here but may still be live on another member, then returns
-   * the current time.
-   */
-  waitUntilUnambiguous(siblings: readonly Pick<Sibling, 'expireAtMs'>[]): MaybePromise<number> {
-    const nowMs = this.#system.clock.wallMs();
-    const certainMs = this.slowestClock.wallMs();
-    let latestMs = 0;
-    for (const { expireAtMs } of siblings) {
-      if (expireAtMs > certainMs && expireAtMs <= nowMs) latestMs = Math.max(latestMs, expireAtMs);
-    }
-    return latestMs === 0
-      ? nowMs
-      : this.#waitUntilExpired(latestMs).then(() => this.waitUntilUnambiguous(siblings));
+  /** Returns a wait if a value has expired here at `nowMs` but may still be live on another member. */
+  waitIfAmbiguous(expireAtMs: number, nowMs: number): Deferred<void> | undefined {
+    if (expireAtMs === 0 || expireAtMs > nowMs) return undefined;
+    return expireAtMs > this.slowestClock.wallMs() ? this.#waitUntilExpired(expireAtMs) : undefined;
   }
 
   #waitUntilExpired(expireAtMs: number): Deferred<void> {

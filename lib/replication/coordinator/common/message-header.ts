@@ -9,6 +9,7 @@
  *
  *   header = varint layout | flush timestamp (7) | varint length | storage key
  */
+
 import type { ByteReader } from '../../../base/byte-reader.ts';
 import { ByteWriter } from '../../../base/byte-writer.ts';
 import { RedisError } from '../../../base/errors.ts';
@@ -67,14 +68,6 @@ export function headerForRead(
   recordKey: RecordKey,
 ): KeyMessageHeader {
   return createHeader(deps, recordKey, deps.ring.readLayout.version);
-}
-
-/** Forwarded writes use the oldest active layout, which determines the coordinator. */
-export function headerForForward(
-  deps: { readonly replica: Replica; readonly ring: RingView },
-  recordKey: RecordKey,
-): KeyMessageHeader {
-  return createHeader(deps, recordKey, deps.ring.oldest);
 }
 
 function createHeader(

@@ -1,4 +1,6 @@
 /** Client operation counters for INFO, since startup or CONFIG RESETSTAT. */
+
+import { hasCode, isUnavailable } from '../../../base/errors.ts';
 export class OperationCounts {
   reads = 0;
   writes = 0;
@@ -30,6 +32,20 @@ export class OperationCounts {
   readonly sync = { exchanges: 0, recordsSent: 0, recordsRepaired: 0 };
   /** Number of read repairs in flight. Never reset. */
   repairsInFlight = 0;
+
+  countRequest(isReadOnly: boolean, change: 1 | -1 = 1): void {
+    if (isReadOnly) this.reads += change;
+    else this.writes += change;
+  }
+
+  /** Counts a request that failed for lack of replicas. Other errors are ordinary replies. */
+  countFailure(isReadOnly: boolean, error: unknown): void {
+    const isUncertain = hasCode(error, 'uncertain');
+    if (!isUncertain && !isUnavailable(error)) return;
+    if (isReadOnly) this.readFailures += 1;
+    else if (isUncertain) this.writesUncertain += 1;
+    else this.writeFailures += 1;
+  }
 
   reset(): void {
     this.reads = 0;

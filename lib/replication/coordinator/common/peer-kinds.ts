@@ -1,6 +1,7 @@
 /**
  * Coordinator message types. The numbers are part of the wire format: append only. 1..9 belong to
  * `membership/`; 24, 25, 28 and 29 to `leadership/`; 30..39 to `antientropy/`.
+ * 13, 20, 23 and 27 are retired.
  */
 export const coordinatorKinds = {
   /** Merges a record into the receiver's replica. */
@@ -9,8 +10,6 @@ export const coordinatorKinds = {
   hint: 11,
   /** Reads the receiver's record of a key. */
   read: 12,
-  /** Forwards a write to its coordinator. */
-  forward: 13,
   /** Reads the next records of a database. */
   scan: 14,
   /** Counts the receiver's records of a database. */
@@ -21,18 +20,12 @@ export const coordinatorKinds = {
   flush: 18,
   /** Asks for the receiver's version of a key, and its hints for the key. */
   explain: 19,
-  /** Runs a forwarded batch of client commands. */
-  forwardCommands: 20,
   /** Reads the next page of records in a slot range, to bootstrap a new owner. */
   transfer: 21,
   /** Asks whether the receiver holds exactly these versions of some records. */
   compare: 22,
-  /** The batched form of `replicate`. */
-  replicateAll: 23,
   /** Requests the elements of a collection that the sender may be missing. */
   elements: 26,
-  /** The batched form of `forward`, for plain SETs. */
-  forwardAll: 27,
   /** Requests the receiver's Merkle hashes for a set of slots. */
   slotHashes: 40,
 } as const;

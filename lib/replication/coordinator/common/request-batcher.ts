@@ -4,12 +4,16 @@
  * for some of them. Under load dozens of requests share a message, which matters because a message
  * costs as much as handling one request.
  */
+
 import { ByteReader, CodecError } from '../../../base/byte-reader.ts';
 import { ByteWriter } from '../../../base/byte-writer.ts';
 import { pooledCopy } from '../../../base/bytes.ts';
 import type { AdmissionController } from '../../../base/runtime/admission-controller.ts';
 import { PeerError } from '../../../cluster/transport/transport.ts';
+import { timeoutForSize } from './deadlines.ts';
 import type { PeerCallDeps } from './deps.ts';
+import type { OutboxMessage } from './outbox.ts';
+import { callMember, Outbox } from './outbox.ts';
 import type { TimeoutEntry, TimeoutListener, TimeoutQueue } from './timeout-queue.ts';
 
 export interface RequestBatcherDeps extends PeerCallDeps {
@@ -39,77 +43,52 @@ export interface BatchedRequest {
 }
 
 const initialBufferBytes = 1024;
-/** A batch is sent once it reaches this size, since a larger message would delay later ones. */
-const maxBatchBytes = 64 * 1024;
 
 export class RequestBatcher {
-  readonly #deps: RequestBatcherDeps;
-  readonly #kind: number;
-  /** The batches being filled in this tick, one per member. */
-  #open: RequestBatch[] = [];
+  readonly #outbox: Outbox<RequestBatch>;
 
   /** `kind` is a message type from `peer-kinds.ts`. */
   constructor(deps: RequestBatcherDeps, kind: number) {
-    this.#deps = deps;
-    this.#kind = kind;
+    this.#outbox = new Outbox(deps.transport, (member) => new RequestBatch(deps, member, kind));
   }
 
-  add(member: number, request: BatchedRequest): void {
-    const batch =
-      this.#open.find((candidate) => candidate.member === member) ?? this.#openBatch(member);
-    batch.add(request);
-    if (batch.isFull) {
-      this.#open.splice(this.#open.indexOf(batch), 1);
-      batch.send(this.#kind);
-    }
+  /** `bytes` is the size of the request, if it may be large. */
+  add(member: number, request: BatchedRequest, bytes = 0): void {
+    this.#outbox.messageFor(member, bytes).add(request);
   }
 
-  #openBatch(member: number): RequestBatch {
-    if (this.#open.length === 0) this.#deps.transport.beforeFlush(this.#sendAll);
-    const batch = new RequestBatch(this.#deps, member);
-    this.#open.push(batch);
-    return batch;
+  /** See `Outbox.flush`. */
+  flush(): void {
+    this.#outbox.flush();
   }
-
-  readonly #sendAll = (): void => {
-    const open = this.#open;
-    this.#open = [];
-    for (const batch of open) batch.send(this.#kind);
-  };
 }
 
-class RequestBatch implements BatchTarget, TimeoutListener {
+class RequestBatch implements BatchTarget, OutboxMessage, TimeoutListener {
   readonly member: number;
   readonly atMs: number;
   readonly #deps: RequestBatcherDeps;
-  readonly #body = new ByteWriter(initialBufferBytes);
+  readonly #kind: number;
+  readonly body: ByteWriter = new ByteWriter(initialBufferBytes);
   readonly #requests: BatchedRequest[] = [];
   #hedgeWait: TimeoutEntry | undefined;
 
-  constructor(deps: RequestBatcherDeps, member: number) {
+  constructor(deps: RequestBatcherDeps, member: number, kind: number) {
+    this.#kind = kind;
     this.#deps = deps;
     this.member = member;
     this.atMs = deps.system.clock.monotonicMs();
   }
 
-  get isFull(): boolean {
-    return this.#body.length >= maxBatchBytes;
-  }
-
   add(request: BatchedRequest): void {
-    request.writeTo(this.#body);
+    request.writeTo(this.body);
     this.#requests.push(request);
   }
 
-  send(kind: number): void {
-    const { transport, ring, settings, hedge } = this.#deps;
-    // Calls to a member are aborted when it goes down. A call made after that would not be.
-    if (ring.isDown(this.member)) {
-      this.#fail(new PeerError('unreachable'));
-      return;
-    }
-    this.#hedgeWait = hedge.add(this, this.atMs);
-    transport.call(ring.idOf(this.member), kind, this.#body.finish(), settings().timeoutMs).listen(
+  send(): void {
+    const deps = this.#deps;
+    const message = { kind: this.#kind, body: this.body.finish() };
+    this.#hedgeWait = deps.hedge.add(this, this.atMs);
+    callMember(deps, this.member, message, timeoutForSize(deps, message.body.length)).listen(
       (response) => this.#handleResponse(response),
       (error) => this.#fail(error),
     );

@@ -10,24 +10,24 @@
  *
  * Requests forwarded by peers are never throttled, because two saturated nodes would deadlock.
  */
+
 import { Fifo } from '../../../base/fifo.ts';
 import {
   addListener,
   Deferred,
   isPromise,
-  type Listener,
   type MaybePromise,
 } from '../../../base/maybe-promise.ts';
-import type { Clock } from '../../../base/runtime/interfaces.ts';
+import type { System, Timer } from '../../../base/runtime/interfaces.ts';
 import type { WaitTracker } from '../../../base/runtime/wait-tracker.ts';
-import type { InFlight, OperationCohort } from '../../../cluster/leadership/in-flight.ts';
+import type { InFlight } from '../../../cluster/leadership/in-flight.ts';
 
 export interface ThrottleOptions {
   /** Upper bound for the adaptive concurrency limit. */
   readonly max: number;
   /** The timeout of one operation. The throttle keeps latency well below it. */
   deadlineMs(): number;
-  /** Tracks every operation in flight. */
+  /** Tracks the reads in flight. */
   readonly inFlight: InFlight;
   readonly longWaits: WaitTracker;
 }
@@ -43,101 +43,103 @@ const decreaseFraction = 1 / 256;
 /** The baseline latency grows by this fraction per operation, so that an old minimum ages out. */
 const baselineDrift = 0.001;
 
+/** If no operation completes for this long, those in flight are waiting rather than working. */
+const stallMs = 50;
+
 export class Throttle {
-  readonly #clock: Clock;
+  readonly #system: Pick<System, 'clock' | 'timers'>;
   readonly #options: ThrottleOptions;
   readonly #waiting = new Fifo<() => void>();
-  /**
-   * Operations that were admitted before and had to queue again. They take priority over
-   * `#waiting`.
-   */
-  readonly #requeued: { readonly sequence: number; readonly begin: () => void }[] = [];
   #limit: number;
   #active = 0;
   #isAdmitting = false;
+  #hasProgressed = false;
+  #stallTimer: Timer | undefined;
   #baselineMs = Number.POSITIVE_INFINITY;
 
-  constructor(clock: Clock, options: ThrottleOptions) {
-    this.#clock = clock;
+  constructor(system: Pick<System, 'clock' | 'timers'>, options: ThrottleOptions) {
+    this.#system = system;
     this.#options = options;
     this.#limit = Math.min(minLimit, options.max);
   }
 
-  /**
-   * True if a new operation would be queued, in which case the caller must copy any borrowed
-   * buffers.
-   */
   get isFull(): boolean {
     return this.#active >= this.#limit;
   }
 
-  /** Counts an operation that was started without waiting for admission. */
-  track<T>(slot: number, result: MaybePromise<T>): MaybePromise<T> {
-    return this.#register(slot, result, this.#clock.monotonicMs());
+  /** Admits an operation if it need not wait. The caller must then call `release` exactly once. */
+  tryAcquire(): boolean {
+    if (this.isFull || this.#waiting.length > 0) return false;
+    this.#active += 1;
+    return true;
   }
 
-  /** Starts the operation now, or queues it if the limit is reached. */
-  run<T>(slot: number, start: () => MaybePromise<T>): MaybePromise<T> {
-    if (!this.isFull) return this.runNow(slot, start);
-    return this.admission(slot).then(() => this.runNow(slot, start));
-  }
-
-  /** Starts the operation immediately. The caller must have checked `isFull`. */
-  runNow<T>(slot: number, start: () => MaybePromise<T>): MaybePromise<T> {
-    const startedAtMs = this.#clock.monotonicMs();
-    return this.#register(slot, tryStart(start), startedAtMs);
-  }
-
-  /**
-   * Resolves when one more operation may start, which it must do in the same tick. Requeued
-   * operations pass their `sequence` number and are admitted first, in ascending order.
-   */
-  admission(slot: number, sequence?: number): Deferred<void> {
-    const admission = new Deferred<void>();
+  /** Calls `start` once the operation is admitted, after all that were queued before it. */
+  enqueue(slot: number, start: () => void): void {
     const { longWaits } = this.#options;
     const sinceMs = longWaits.nowMs;
-    const begin = (): void => {
+    this.#waiting.push(() => {
       longWaits.record('queue', slot, sinceMs);
-      admission.resolve();
-    };
-    if (sequence === undefined) this.#waiting.push(begin);
-    else {
-      const before = this.#requeued.findLastIndex((entry) => entry.sequence < sequence);
-      this.#requeued.splice(before + 1, 0, { sequence, begin });
-    }
-    return admission;
-  }
-
-  #register<T>(slot: number, result: MaybePromise<T>, startedAtMs: number): MaybePromise<T> {
-    this.#active += 1;
-    const operation = new Operation(this, slot, startedAtMs, this.#options.inFlight.begin());
-    if (isPromise(result)) addListener(result, operation);
-    else operation.onValue();
-    return result;
+      start();
+    });
+    this.#watchForStall();
   }
 
   /** Records a completed operation and admits queued ones. */
-  end({ slot, startedAtMs, cohort }: Operation, next: 'now' | 'soon' = 'now'): void {
-    cohort.end();
-    const nowMs = this.#clock.monotonicMs();
-    this.#options.longWaits.record('quorum', slot, startedAtMs, nowMs);
-    this.#adjustLimit(nowMs - startedAtMs);
+  release(latencyMs: number): void {
+    this.#adjustLimit(latencyMs);
     this.#active -= 1;
-    if (next === 'now') this.#admitWaiting();
-    else void Promise.resolve().then(() => this.#admitWaiting());
+    this.#hasProgressed = true;
+    this.#admitWaiting();
   }
 
-  /**
-   * Guards against re-entry: operations that complete synchronously would otherwise overflow the
-   * stack.
-   */
+  /** Runs a read once it is admitted. */
+  run<T>(slot: number, start: () => MaybePromise<T>): MaybePromise<T> {
+    if (this.tryAcquire()) return this.#start(slot, start);
+    const admitted = new Deferred<void>();
+    this.enqueue(slot, () => admitted.resolve());
+    return admitted.then(() => this.#start(slot, start));
+  }
+
+  #start<T>(slot: number, start: () => MaybePromise<T>): MaybePromise<T> {
+    const { inFlight, longWaits } = this.#options;
+    const { clock } = this.#system;
+    const startedAtMs = clock.monotonicMs();
+    const cohort = inFlight.begin();
+    const end = (): void => {
+      const nowMs = clock.monotonicMs();
+      cohort.end();
+      longWaits.record('quorum', slot, startedAtMs, nowMs);
+      this.release(nowMs - startedAtMs);
+    };
+    const result = tryStart(start);
+    if (isPromise(result)) addListener(result, { onValue: end, onError: end });
+    else end();
+    return result;
+  }
+
+  /** Guards against re-entry: operations that complete synchronously would overflow the stack. */
   #admitWaiting(): void {
     if (this.#isAdmitting) return;
     this.#isAdmitting = true;
-    while (!this.isFull && this.#requeued.length + this.#waiting.length > 0) {
-      (this.#requeued.shift()?.begin ?? this.#waiting.shift())?.();
+    while (!this.isFull && this.#waiting.length > 0) {
+      this.#active += 1;
+      this.#waiting.shift()?.();
     }
     this.#isAdmitting = false;
+  }
+
+  /** Raises the limit, so that operations stuck on one key or one member do not block all others. */
+  #watchForStall(): void {
+    if (this.#stallTimer !== undefined) return;
+    this.#hasProgressed = false;
+    this.#stallTimer = this.#system.timers.after(stallMs, () => {
+      this.#stallTimer = undefined;
+      if (this.#waiting.length === 0) return;
+      if (!this.#hasProgressed) this.#limit = Math.min(this.#options.max, this.#active + minLimit);
+      this.#watchForStall();
+      this.#admitWaiting();
+    });
   }
 
   #adjustLimit(latencyMs: number): void {
@@ -152,33 +154,6 @@ export class Throttle {
     const reduced = this.#limit - Math.ceil(this.#limit * decreaseFraction);
     if (isSlow) this.#limit = Math.max(Math.min(minLimit, max), reduced);
     else if (this.isFull) this.#limit = Math.min(max, this.#limit + 1);
-  }
-}
-
-/** An operation in flight, which notifies the throttle when it completes. */
-class Operation implements Listener<unknown> {
-  readonly slot: number;
-  readonly startedAtMs: number;
-  readonly cohort: OperationCohort;
-  readonly #throttle: Throttle;
-
-  constructor(throttle: Throttle, slot: number, startedAtMs: number, cohort: OperationCohort) {
-    this.#throttle = throttle;
-    this.slot = slot;
-    this.startedAtMs = startedAtMs;
-    this.cohort = cohort;
-  }
-
-  onValue(): void {
-    this.#throttle.end(this);
-  }
-
-  /**
-   * Defers admission, so that the failed operation can enter the reroute queue ahead of queued
-   * operations.
-   */
-  onError(): void {
-    this.#throttle.end(this, 'soon');
   }
 }
 

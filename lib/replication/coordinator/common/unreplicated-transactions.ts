@@ -3,6 +3,7 @@
  * node does not serve their keys to peers or read-repair them individually, because a later reader
  * could then see a partial transaction.
  */
+
 import type { Deferred } from '../../../base/maybe-promise.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
 
@@ -21,7 +22,7 @@ export class UnreplicatedTransactions {
   }
 
   /** Returns the pending replication of the transaction that wrote the key, if any. */
-  pendingFor({ id }: RecordKey): Deferred<void> | undefined {
-    return this.#byKey.size === 0 ? undefined : this.#byKey.get(id);
+  pendingFor(recordKey: RecordKey): Deferred<void> | undefined {
+    return this.#byKey.size === 0 ? undefined : this.#byKey.get(recordKey.id);
   }
 }

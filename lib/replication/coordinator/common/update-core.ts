@@ -4,6 +4,7 @@
  * holds, including the elements of a collection. EXPIRE, PERSIST and GETEX replace only the winning
  * sibling and keep its order.
  */
+
 import { assert } from '../../../base/assert.ts';
 import { copyUnlessLarge, emptyBytes } from '../../../base/bytes.ts';
 import { RedisError, wrongType } from '../../../base/errors.ts';
@@ -66,6 +67,7 @@ export function executeUpdate(
   // A client's context does not cover the elements of a collection.
   const context = clientContext && !holdsCollection(current.record) ? clientContext : undefined;
   if (context === undefined && isBlindSet(update)) return overwrite(current, update);
+  if (context !== undefined && update.kind === 'delete') return removeSeen(current, context);
   const existing = visibleSibling(current.record, current.nowMs);
   if (existing?.kind === siblingKind.collection && !acceptsAnyType(update)) {
     throw new RedisError(wrongType);
@@ -84,6 +86,16 @@ export function executeUpdate(
     vv: contextAfterWrite(current, record, context),
   };
   return record === undefined ? { result } : { record, result };
+}
+
+/** Deletes the siblings that `context` covers, and reports the value that they showed. */
+function removeSeen(current: CurrentRecord, context: VersionVector): MutationResult<UpdateResult> {
+  const siblings = current.record.siblings.filter(({ dot }) => coversDot(context, dot));
+  const seen = visibleSibling({ vv: context, siblings }, current.nowMs);
+  const before = seen && { bytes: copyUnlessLarge(seen.bytes), expireAtMs: seen.expireAtMs };
+  const record = removeSiblings(current.record, context);
+  const result = { applied: true, before, after: undefined, vv: context };
+  return record.vv.length === 0 ? { result } : { record, result };
 }
 
 /** Replaces the record without reading its value. */
@@ -319,4 +331,16 @@ function valueAfter(effect: UpdateEffect, seen: Sibling | undefined): VisibleVal
     default:
       return undefined;
   }
+}
+
+/**
+ * True if `merged` has a winning sibling that `write` has not seen, unless `write` has itself been
+ * superseded (rule: sequential write order).
+ */
+export function hasUnseenWinner(write: Record, merged: Record): boolean {
+  const winner = winningSibling(merged.siblings);
+  if (winner === undefined || coversDot(write.vv, winner.dot)) return false;
+  return write.siblings.every(({ dot }) =>
+    merged.siblings.some((sibling) => compareDots(sibling.dot, dot) === 0),
+  );
 }

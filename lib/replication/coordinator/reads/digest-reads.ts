@@ -7,6 +7,7 @@
  * `QuorumRead` handles the remaining cases: uncached records, large records that differ, and slow
  * or failed members.
  */
+
 import type { ByteReader } from '../../../base/byte-reader.ts';
 import type { ByteWriter } from '../../../base/byte-writer.ts';
 import { emptyBytes } from '../../../base/bytes.ts';
@@ -113,8 +114,8 @@ export class DigestReads {
   /**
    * Reads the record for a write, without waiting for lagging replicas. Fails with `-CLUSTERDOWN`.
    */
-  readForWrite(recordKey: RecordKey, r: number): MaybePromise<QuorumRecord> {
-    return this.#read(recordKey, r, this.#writeMapper);
+  readForWrite(recordKey: RecordKey, r: number, source?: number): MaybePromise<QuorumRecord> {
+    return this.#read(recordKey, r, this.#writeMapper, source);
   }
 
   #read<T>(
@@ -272,14 +273,6 @@ function readQuorum<T>(
   return new QuorumRead(deps, recordKey, r, { startedAtMs, source })
     .start()
     .then((record) => mapper.finalize(mapper.fromMerged(record, true)));
-}
-
-/** Returns the value that GET would return for `record`. */
-export function resolveVisibleValue(
-  deps: { readonly expiries: ExpiryBarrier; readonly replica: Replica },
-  record: Record,
-): MaybePromise<VisibleValue | undefined> {
-  return deps.expiries.confirmValue(visibleBySlowestClock(deps, record));
 }
 
 function visibleBySlowestClock(

@@ -4,6 +4,7 @@
  * for example after a change of coordinator, they send their elements, which are merged locally.
  * Slot hashes are compared before a large collection is transferred in full.
  */
+
 import { pooledCopy } from '../../../base/bytes.ts';
 import { NotCoordinator, StoreError } from '../../../base/errors.ts';
 import type { Hash64 } from '../../../base/keyed-hash.ts';
@@ -144,10 +145,15 @@ export class ElementReads {
    * Like `confirm`, for a write that replaces the collection. That write must supersede as many
    * elements as possible, so fetched elements also overwrite corrupt rows.
    */
-  async confirmForOverwrite(meta: RecordKey, r: number, minR: number): Promise<void> {
+  async confirmForOverwrite(
+    meta: RecordKey,
+    r: number,
+    source: number | undefined,
+    minR: number,
+  ): Promise<boolean> {
     this.#overwriting.add(meta.id);
     try {
-      await this.confirm(meta, r, this.#deps.ring.self, minR);
+      return await this.confirm(meta, r, source, minR);
     } finally {
       this.#overwriting.delete(meta.id);
     }

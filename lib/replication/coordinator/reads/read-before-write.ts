@@ -8,6 +8,7 @@
  * owners instead of R for a while after a process stops or starts, and while any owner may have
  * lost records.
  */
+
 import { isPromise, type MaybePromise } from '../../../base/maybe-promise.ts';
 import type { FailedPeerDrain } from '../../../cluster/leadership/peer-drain.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
@@ -15,24 +16,35 @@ import type { RecordKey } from '../../../storage/records/record-key.ts';
 import type { DamageTracker } from '../common/damage-tracker.ts';
 import type { TermsView } from '../common/deps.ts';
 
+interface ReadBeforeWriteDeps {
+  readonly damage: DamageTracker;
+  readonly lastMessages: Pick<FailedPeerDrain, 'hasRecentDisconnect' | 'allDrained'>;
+  readonly ring: RingView;
+  readonly terms: TermsView;
+}
+
+/** True if no recent failure requires a read of more than R of these owners. */
+export function isQuorumEnough(
+  { damage, lastMessages, terms }: ReadBeforeWriteDeps,
+  owners: readonly number[],
+): boolean {
+  if (terms.hasRecentStart || lastMessages.hasRecentDisconnect) return false;
+  return !isPromise(lastMessages.allDrained) && !damage.isPossibleAmong(owners);
+}
+
+/** Reads from `preferredR` owners if that many respond, and from at least `r`. */
 export function readBeforeWrite<T>(
-  deps: {
-    readonly damage: DamageTracker;
-    readonly lastMessages: Pick<FailedPeerDrain, 'hasRecentDisconnect' | 'allDrained'>;
-    readonly ring: RingView;
-    readonly terms: TermsView;
-  },
+  deps: ReadBeforeWriteDeps,
   recordKey: RecordKey,
-  r: number,
+  quorum: { readonly r: number; readonly preferredR: number },
   read: (r: number) => MaybePromise<T>,
 ): MaybePromise<T> {
-  const { damage, lastMessages, ring, terms } = deps;
+  const { lastMessages, ring } = deps;
+  const { r, preferredR } = quorum;
   const { allDrained } = lastMessages;
   if (isPromise(allDrained))
-    return allDrained.then(() => readBeforeWrite(deps, recordKey, r, read));
+    return allDrained.then(() => readBeforeWrite(deps, recordKey, quorum, read));
   const owners = ring.ownersOf(recordKey.slot);
-  const isStable = !terms.hasRecentStart && !lastMessages.hasRecentDisconnect;
-  if (isStable && !damage.isPossibleAmong(owners)) return read(r);
   // Suspect owners are left out, because they would block every write until they are marked down.
   const readUpTo = (count: number): MaybePromise<T> => {
     if (count <= r) return read(r);
@@ -40,5 +52,6 @@ export function readBeforeWrite<T>(
     // An owner may fail during the read, so retry with one fewer.
     return isPromise(result) ? result.then(undefined, () => readUpTo(count - 1)) : result;
   };
-  return readUpTo(owners.filter((owner) => ring.status(owner) === 'up').length);
+  const up = owners.filter((owner) => ring.status(owner) === 'up').length;
+  return readUpTo(isQuorumEnough(deps, owners) ? Math.min(up, preferredR) : up);
 }

@@ -12,6 +12,7 @@
  * This class assigns no dots and computes no values. It sends the record that the coordinator
  * produced, so resending is idempotent.
  */
+
 import type { RedisError } from '../../../base/errors.ts';
 import {
   Deferred,
@@ -65,26 +66,11 @@ export interface ReplicationOptions {
   readonly isStrict?: boolean;
 }
 
-/** The progress that a write made on the batched path before falling back. */
+/** The progress that a record has made as part of its transaction (quorum-commit.ts). */
 export interface ReplicationProgress {
   /** Owners that have already acknowledged the write. */
   readonly holders: readonly number[];
   readonly startedAtMs: number;
-}
-
-/** A write being replicated. It is notified of the local commit, which counts toward W. */
-export interface ReplicationHandle extends CommitWaiter {
-  /**
-   * Resolves with the records of replicas whose winning sibling the write has not seen (see
-   * `reportUnseen`). Rejects with `-UNCERTAIN`, because the write has been sent.
-   */
-  readonly outcome: Deferred<readonly Record[]>;
-  /** The written record. It does not reference borrowed buffers. */
-  readonly record: Record;
-  /** An UNCERTAIN error that reports the acknowledgements received so far. */
-  readonly uncertainError: RedisError;
-  /** Fails `outcome` at the deadline. Requests in flight continue. */
-  expire(): void;
 }
 
 interface Refusal {
@@ -94,10 +80,14 @@ interface Refusal {
   readonly version: number;
 }
 
-export class Replication implements ReplicationHandle, TimeoutListener {
+export class Replication implements CommitWaiter, TimeoutListener {
+  /**
+   * Resolves with the records of replicas whose winning sibling the write has not seen. Rejects with
+   * `-UNCERTAIN`, because the write has been sent.
+   */
   readonly outcome = new Deferred<readonly Record[]>();
   readonly #deps: ReplicationDeps;
-  readonly #recordKey: RecordKey;
+  readonly recordKey: RecordKey;
   readonly #core: WriteQuorumTracker;
   readonly #flags: number;
   /** The encoded request, which holds its own copy of the record. */
@@ -142,7 +132,7 @@ export class Replication implements ReplicationHandle, TimeoutListener {
     this.#deps = deps;
     this.#onBehalfOf = needs.onBehalfOf;
     this.#isStrict = needs.isStrict === true;
-    this.#recordKey = recordKey;
+    this.recordKey = recordKey;
     const sets = deps.ring.ownerSets(recordKey.slot);
     this.#core = new WriteQuorumTracker(needs.w, sets);
     this.#version = deps.ring.version;
@@ -229,7 +219,7 @@ export class Replication implements ReplicationHandle, TimeoutListener {
     const { ring, replica } = this.#deps;
     this.#heard.push(ring.self);
     runWithCallbacks(
-      () => deferLocalWrite(() => replica.merge(this.#recordKey, this.record)),
+      () => deferLocalWrite(() => replica.merge(this.recordKey, this.record)),
       () => this.#held(ring.self, ring.self),
       () => this.#missed(),
     );
@@ -252,7 +242,7 @@ export class Replication implements ReplicationHandle, TimeoutListener {
     const fallback = this.#nextFallback(owner);
     const target = ring.idBytesOf(owner);
     const keep = (kind: HintKind) =>
-      deferLocalWrite(() => hints.put(target, this.#recordKey, this.record, kind));
+      deferLocalWrite(() => hints.put(target, this.recordKey, this.record, kind));
     if (fallback === undefined) {
       runWithCallbacks(() => keep('courtesy'), noop, noop);
       return;
@@ -272,7 +262,7 @@ export class Replication implements ReplicationHandle, TimeoutListener {
       runWithCallbacks(() => keep('load-bearing'), kept, resume);
       return;
     }
-    const body = encodeHint(headerForWrite(this.#deps, this.#recordKey), target, this.record);
+    const body = encodeHint(headerForWrite(this.#deps, this.recordKey), target, this.record);
     const timeoutMs = timeoutForSize(this.#deps, body.length);
     transport
       .call(ring.idOf(fallback), coordinatorKinds.hint, body, timeoutMs)
@@ -307,8 +297,8 @@ export class Replication implements ReplicationHandle, TimeoutListener {
     const { ring } = this.#deps;
     const { record } = this;
     this.#version = ring.version;
-    this.#body = encodeReplicate(headerForWrite(this.#deps, this.#recordKey), this.#flags, record);
-    for (const owners of ring.ownerSets(this.#recordKey.slot)) {
+    this.#body = encodeReplicate(headerForWrite(this.#deps, this.recordKey), this.#flags, record);
+    for (const owners of ring.ownerSets(this.recordKey.slot)) {
       this.#core.add(owners);
       const others = owners.filter((owner) => !this.#owners.includes(owner));
       this.#owners = [...this.#owners, ...others];
@@ -326,7 +316,7 @@ export class Replication implements ReplicationHandle, TimeoutListener {
     const { ring, settings } = this.#deps;
     if (this.#isStrict || settings().strict) return undefined;
     return ring
-      .hintHoldersOf(this.#recordKey.slot, owner)
+      .hintHoldersOf(this.recordKey.slot, owner)
       .find((member) => !this.#fallbacks.includes(member) && ring.status(member) === 'up');
   }
 
@@ -387,7 +377,6 @@ export class Replication implements ReplicationHandle, TimeoutListener {
   }
 
   #fail(): void {
-    this.#deps.counts.writesUncertain += 1;
     this.#secondLook?.cancel();
     this.outcome.reject(this.uncertainError);
   }

@@ -1,0 +1,76 @@
+/** Executes the command batches that other nodes forward (forwarding/forwarded-batch.ts). */
+
+import { hasCode, RedisError } from '../../base/errors.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
+import { isPromise } from '../../base/maybe-promise.ts';
+import type { Reply } from '../../redis/resp/reply.ts';
+import type { TransactionTraits } from '../../replication/transactions/transaction.ts';
+import type { CommandContext, CommandIndex, QueuedCommand } from '../core/command.ts';
+import type { CommandDeps } from '../core/deps.ts';
+import { decodeBatch, encodeResponse, isNodeIndependent } from '../forwarding/forwarded-batch.ts';
+import { toErrorReply, unknownCommand, wrongArgumentCount } from '../protocol/errors.ts';
+import type { TrackingState } from '../session/session.ts';
+import { Session } from '../session/session.ts';
+import { runBatch } from './exec.ts';
+
+/** Runs the batch as one transaction in the new session of `call`, and returns the encoded reply. */
+export function runForwardedBatch(
+  call: CommandContext,
+  body: Buffer,
+  traits: TransactionTraits | undefined,
+): MaybePromise<Buffer> {
+  const { canonicalCommands, deps, session } = call;
+  const { db, r, w, watched, commands, isCounted, mayStop, reportsReads, rules } =
+    decodeBatch(body);
+  session.db = db;
+  session.r = r;
+  session.w = w;
+  session.unackedPops = [];
+  session.isCountedByOrigin = isCounted === true;
+  if (reportsReads === true) session.caching = collectingReads();
+  if (rules !== undefined) session.user = deps.connections.users.remoteUser(rules);
+  const queue = commands.map((args) => queuedCommand(canonicalCommands, args));
+  const respond = (reply: Reply): MaybePromise<Buffer> => {
+    const published = deps.connections.pubsub.settled();
+    if (!isPromise(published)) return encodeResponse(call, reply);
+    return published.then(() => encodeResponse(call, reply));
+  };
+  // The sender may reroute a refusal, and relays any other error to its client.
+  const respondWithError = (error: unknown): MaybePromise<Buffer> => {
+    if (hasCode(error, 'not-coordinator')) throw error;
+    return respond(toErrorReply(error));
+  };
+  try {
+    const reply = runBatch(call, { watched, queue, traits, mayStop });
+    return isPromise(reply) ? reply.then(respond, respondWithError) : respond(reply);
+  } catch (error) {
+    return respondWithError(error);
+  }
+}
+
+/** Creates the session in which a forwarded batch runs. */
+export function createPeerSession({ system }: Pick<CommandDeps, 'system'>): Session {
+  const session = new Session(0, 'peer', 'peer', system.clock.monotonicMs());
+  session.authenticated = true;
+  session.isRemote = true;
+  session.defersDelivery = true;
+  return session;
+}
+
+/**
+ * Validates the command again, because the sender may run a release with a different command table.
+ */
+function queuedCommand(commands: CommandIndex, args: readonly Buffer[]): QueuedCommand {
+  const entry = commands.find(args);
+  if (entry === undefined || !(entry.row.allowedFromPeers || isNodeIndependent({ entry, args }))) {
+    throw new RedisError(unknownCommand(args));
+  }
+  if (!entry.accepts(args.length)) throw new RedisError(wrongArgumentCount(entry.fullName));
+  return { entry, args };
+}
+
+/** The tracking state of the session that executes a forwarded batch. */
+function collectingReads(): TrackingState {
+  const collected = new Set<string>();
+  return { mode: 'default', prefixes: [], noLoop: false, redirect: 0, next: undefined, collected };
+}

@@ -1,0 +1,81 @@
+/**
+ * Requests that hold their locks together and share one load. Twenty clients that write the same
+ * key thus cost the round trips of one.
+ */
+
+import { fastFlatMap } from '../../base/arrays.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
+import type { OperationCohort } from '../../cluster/leadership/in-flight.ts';
+import type { RecordKey } from '../../storage/records/record-key.ts';
+import { distinctKeys } from '../../storage/records/record-key.ts';
+import type { Lease } from './leases.ts';
+import type { WriteRequest } from './write-request.ts';
+
+/** Any more requests would miss their time slice and be loaded repeatedly. */
+export const maxBatchSize = 300;
+
+/** The holder of a batch's locks. */
+export interface BatchOwner {
+  /** Called once, when every request of the batch has executed, failed or been deferred. */
+  onBatchDone(batch: Batch): void;
+}
+
+export class Batch {
+  readonly requests: readonly WriteRequest[];
+  readonly first: WriteRequest;
+  /** The distinct keys of the requests. */
+  readonly recordKeys: readonly RecordKey[];
+  /** The highest R that a request specifies, and whether any uses the default. */
+  readonly maxR: number = 0;
+  readonly usesDefaultR: boolean = false;
+  /** Undefined for a request that executes without locks. */
+  readonly owner: BatchOwner | undefined;
+  /** Set if the keys were locked through a lease. */
+  lease: Lease | undefined;
+  /** When the batch began to acquire its locks, on the monotonic clock. */
+  beganAtMs = 0;
+  /** Changes of leadership and layout wait for these cohorts, which the batch's commits join. */
+  inFlight: OperationCohort | undefined;
+  decisions: OperationCohort | undefined;
+  /** Requests that must be locked and loaded again, in order. */
+  deferred: WriteRequest[] | undefined;
+  /** The deferred requests keep their place in the queue until this resolves. */
+  resumeAfter: MaybePromise<void> = undefined;
+
+  constructor(requests: readonly WriteRequest[], owner: BatchOwner | undefined) {
+    this.requests = requests;
+    this.first = requests[0] as WriteRequest;
+    this.owner = owner;
+    for (const { r } of requests) {
+      if (r === undefined) this.usesDefaultR = true;
+      else this.maxR = Math.max(this.maxR, r);
+    }
+    this.recordKeys =
+      requests.length === 1
+        ? this.first.recordKeys
+        : distinctKeys(fastFlatMap(requests, ({ recordKeys }) => recordKeys));
+  }
+
+  defer(request: WriteRequest): void {
+    this.deferred ??= [];
+    this.deferred.push(request);
+  }
+
+  deferAll(): void {
+    this.deferred = [...this.requests];
+  }
+
+  /** Releases the locks. */
+  finish(): void {
+    this.owner?.onBatchDone(this);
+    this.decisions?.end();
+    this.inFlight?.end();
+  }
+}
+
+/** Returns how many requests at the head of a queue may form a batch. */
+export function nextBatchSize(queue: readonly WriteRequest[]): number {
+  const limit = Math.min(queue.length, maxBatchSize);
+  for (let at = 0; at < limit; at += 1) if (queue[at]?.runsAlone) return Math.max(1, at);
+  return limit;
+}

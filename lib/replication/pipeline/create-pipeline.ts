@@ -1,0 +1,65 @@
+/** Builds a node's write pipeline from its components. */
+
+import { assert } from '../../base/assert.ts';
+import { NotCoordinator } from '../../base/errors.ts';
+import { msToClockTicks } from '../../model/causal/hybrid-clock.ts';
+import type { Coordinator } from '../coordinator/common/coordinator.ts';
+import { RequestBatcher } from '../coordinator/common/request-batcher.ts';
+import type { RingCoordinatorDeps } from '../coordinator/ring-coordinator.ts';
+import type { UnackedPops } from '../transactions/unacked-pops.ts';
+import type { DirectCommitDeps } from './direct-commit.ts';
+import { DirectCommit } from './direct-commit.ts';
+import { KeyRequest } from './key-request.ts';
+import { LeaseClient } from './leases.ts';
+import { LocalCommit } from './local-commit.ts';
+import { createRingBackend, createSingleNodeBackend } from './node-transactions.ts';
+import { pipelineKinds } from './peer-kinds.ts';
+import { PendingCommits } from './pending-commits.ts';
+import type { PipelineDeps } from './pipeline.ts';
+import { WritePipeline } from './pipeline.ts';
+
+export interface PipelineComponents
+  extends Pick<PipelineDeps, 'forwarder' | 'locks' | 'quorum' | 'isSingleNode' | 'holdsOnlyCopy'> {
+  /** Runs the operations that a transaction cannot run on its own records. */
+  readonly outside: Coordinator;
+  readonly unackedPops: Pick<UnackedPops, 'trackLocal' | 'trackCoordinated'>;
+}
+
+export function createPipeline(
+  node: RingCoordinatorDeps,
+  components: PipelineComponents,
+): WritePipeline {
+  const { counts, expiries, replica } = node;
+  const secondRound: DirectCommitDeps['secondRound'] = (request, recordKey, record, others) => {
+    const [first] = record.siblings;
+    assert(first !== undefined, 'a plain write must have a value');
+    counts.secondRounds += 1;
+    const unseen = others.map((other) => replica.prunedActors.strip(recordKey, other));
+    const maxSkew = msToClockTicks(expiries.skewMs());
+    const write = { op: 'second-round', first, unseen, maxSkew } as const;
+    const next = new KeyRequest('internal', recordKey, write, request.w);
+    // A member that is acquiring leadership waits for the first round before it grants any lease.
+    next.skipsLease = true;
+    next.deadlineMs = request.deadlineMs;
+    if (node.leadership.stalledSince(request.arrivedAtMs)) throw new NotCoordinator();
+    return pipeline.submit(next);
+  };
+  const deps = {
+    ...node,
+    ...components,
+    commitMessages: new RequestBatcher(node, pipelineKinds.commit),
+    pendingCommits: new PendingCommits(),
+    records: replica.staging,
+    secondRound,
+  };
+  const pipeline: WritePipeline = new WritePipeline({
+    ...deps,
+    leases: new LeaseClient(deps, components.locks),
+    backends: {
+      singleNode: createSingleNodeBackend(node, components.outside),
+      ring: createRingBackend(node, components.outside),
+    },
+    commits: { singleNode: new LocalCommit(deps), ring: new DirectCommit(deps) },
+  });
+  return pipeline;
+}

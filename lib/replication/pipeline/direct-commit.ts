@@ -1,0 +1,144 @@
+/**
+ * The commit stage in a ring: Dynamo's write (section 4.5). The records are sent to the other owners
+ * and stored locally at once, and the transaction succeeds when W nodes hold them. It is never undone.
+ */
+
+import type { MaybePromise } from '../../base/maybe-promise.ts';
+import { awaitAll, Deferred } from '../../base/maybe-promise.ts';
+import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
+import type { Record } from '../../model/causal/record.ts';
+import { decodeRecord, encodeRecord } from '../../model/causal/record-codec.ts';
+import type { Store } from '../../storage/engine/store.ts';
+import type { RecordKey } from '../../storage/records/record-key.ts';
+import { notifyWhenSettled } from '../../storage/replica/record-store.ts';
+import type { LeadershipView } from '../coordinator/common/deps.ts';
+import { tooFewReplicasError, uncertainWriteError } from '../coordinator/common/quorum-errors.ts';
+import { sendFlush } from '../coordinator/ring-flush.ts';
+import { deferLocalWrite, Replication } from '../coordinator/writes/replication.ts';
+import type { PopEntry } from '../transactions/pop-messages.ts';
+import type { UnackedPops } from '../transactions/unacked-pops.ts';
+import type { Commit, ExecutedTransaction } from './commit.ts';
+import { groupFlushes, newMemberNotReadyError } from './commit.ts';
+import type { QuorumCommitDeps } from './quorum-commit.ts';
+import { QuorumCommit } from './quorum-commit.ts';
+import { allowsSloppyQuorum, sloppyQuorumError } from './sloppy-quorum.ts';
+import { requestTimeoutError } from './write-request.ts';
+
+export interface DirectCommitDeps extends QuorumCommitDeps {
+  readonly leadership: LeadershipView;
+  readonly newestTimestamp: () => Timestamp;
+  readonly store: Store;
+  readonly unackedPops: Pick<UnackedPops, 'trackCoordinated'>;
+}
+
+export class DirectCommit implements Commit {
+  readonly #deps: DirectCommitDeps;
+
+  constructor(deps: DirectCommitDeps) {
+    this.#deps = deps;
+  }
+
+  commit(executed: ExecutedTransaction): void {
+    const { flushes, read, request, rows, store } = executed;
+    const w = request.w ?? this.#configuredW(rows[0]?.recordKey.db ?? 0);
+    this.#refuseUnlessReachable(executed, w);
+    const pop = this.#trackPop(executed);
+    const reads = this.#awaitReads(executed);
+    if (rows.length > 0 && flushes.size === 0 && reads === undefined) {
+      new QuorumCommit(this.#deps, executed, w, pop, executed).start();
+      return;
+    }
+    const parts = reads ?? [];
+    const write = (): void => {
+      parts.push(...this.#sendFlushes(executed));
+      const written = new Deferred<void>();
+      parts.push(rows.length === 0 ? store.committed(read) : written);
+      if (rows.length > 0) new QuorumCommit(this.#deps, executed, w, pop, written).start();
+    };
+    if (flushes.size === 0) write();
+    else this.#deps.store.atomically(write);
+    const done = awaitAll(parts, (part) => part);
+    notifyWhenSettled(done.pending ? this.#deps.inFlight.track(done) : done, executed);
+  }
+
+  #configuredW(db: number): number {
+    return this.#deps.settings().quorum(db).configuredW;
+  }
+
+  /** Throws if W cannot be reached. Must be called before anything is written or sent. */
+  #refuseUnlessReachable({ request, rows }: ExecutedTransaction, w: number): void {
+    const { ring } = this.#deps;
+    let checkedSlot = -1;
+    let isHintable: boolean | undefined;
+    for (const { recordKey } of rows) {
+      if (recordKey.slot === checkedSlot) continue;
+      checkedSlot = recordKey.slot;
+      const owners = ring.ownersOf(checkedSlot);
+      const needed = Math.min(w, owners.length);
+      const reachable = ring.countWritable(owners);
+      if (reachable >= needed && ring.layouts.length === 1) continue;
+      isHintable ??= allowsSloppyQuorum(this.#deps, rows, request);
+      const error =
+        reachable < needed && !isHintable
+          ? tooFewReplicasError(needed, reachable)
+          : sloppyQuorumError(this.#deps, checkedSlot, w);
+      if (error !== undefined) throw ring.awaitsNewcomers ? newMemberNotReadyError : error;
+    }
+  }
+
+  #trackPop(executed: ExecutedTransaction): PopEntry | undefined {
+    const { flushes, popped, request } = executed;
+    if (popped.length === 0 || flushes.size > 0 || request.recipient === undefined)
+      return undefined;
+    // The recipient would discard a pop that has exceeded the request timeout.
+    if (request.recipient.defersDelivery && !request.isWithin(1)) throw requestTimeoutError();
+    const pop = this.#deps.unackedPops.trackCoordinated(popped);
+    executed.pop = pop.sent;
+    return pop;
+  }
+
+  /** Returns a wait for each record that the transaction only read and W nodes may not hold yet. */
+  #awaitReads({ read, rows }: ExecutedTransaction): MaybePromise<unknown>[] | undefined {
+    // Writes to the only key follow that key's earlier writes to each owner.
+    const followsEarlier = read.length === 1 && rows.length > 0;
+    let waits: MaybePromise<unknown>[] | undefined;
+    for (const staged of read) {
+      const { isChanged, recordKey } = staged;
+      if (isChanged || recordKey.isElement) continue;
+      const pending = followsEarlier ? undefined : this.#deps.pendingCommits.waitFor(recordKey);
+      if (pending === undefined && !staged.readUnreplicatedWrite) continue;
+      waits ??= [];
+      waits.push(pending);
+      // Copy the record now, because the commit may reuse the memory of its row.
+      const record = staged.readUnreplicatedWrite && decodeRecord(encodeRecord(staged.record));
+      if (record) waits.push(deferLocalWrite(() => this.#writeBack(recordKey, record)));
+    }
+    return waits;
+  }
+
+  /** Sends a record that was read to its owners. Resolves once W nodes hold it. */
+  #writeBack(recordKey: RecordKey, record: Record): MaybePromise<unknown> {
+    const { commitMessages, replica, ring, unreplicated } = this.#deps;
+    const again = (): MaybePromise<unknown> => this.#writeBack(recordKey, record);
+    const transaction = unreplicated.pendingFor(recordKey);
+    if (transaction !== undefined) return transaction.then(again, again);
+    commitMessages.flush();
+    const needs = {
+      w: this.#configuredW(recordKey.db),
+      reportUnseen: false,
+      onBehalfOf: ring.self,
+    };
+    const replication = Replication.start(this.#deps, recordKey, record, needs);
+    notifyWhenSettled(replica.merge(recordKey, record), replication);
+    return replication.outcome;
+  }
+
+  /** Sends the flushes to all members, after earlier transactions and ahead of later writes. */
+  #sendFlushes({ flushes, request }: ExecutedTransaction): readonly MaybePromise<void>[] {
+    if (flushes.size === 0) return [];
+    const { commitMessages, ring } = this.#deps;
+    commitMessages.flush();
+    request.waitsFor = { expire: () => uncertainWriteError(0, ring.active.length) };
+    return groupFlushes(flushes).map((flush) => sendFlush(this.#deps, flush));
+  }
+}

@@ -1,0 +1,221 @@
+/**
+ * The execute stage. It runs a batch's requests in order within one tick. A transaction changes its
+ * collections in place, and its changes are undone if it fails, is refused or must be run again.
+ */
+
+import { NotCoordinator } from '../../base/errors.ts';
+import { andThen, isPromise } from '../../base/maybe-promise.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
+import { sleepFor } from '../../base/runtime/interfaces.ts';
+import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import type { ReplicaStore } from '../../storage/replica/record-store.ts';
+import type { LeadershipView } from '../coordinator/common/deps.ts';
+import { BlindSetResult } from '../coordinator/common/update-core.ts';
+import { StepCache } from '../transactions/step-cache.ts';
+import { TransactionAttempt } from '../transactions/transaction-attempt.ts';
+import type { TransactionBackend } from '../transactions/transaction-backend.ts';
+import type { Batch } from './batch.ts';
+import type { ExecutedTransaction } from './commit.ts';
+import { newMemberNotReadyError } from './commit.ts';
+import type { ExecutionContext } from './execution.ts';
+import { Execution } from './execution.ts';
+import { KeyRequest } from './key-request.ts';
+import { lockRetryMs } from './lease-scheduler.ts';
+import type { LoadedRecords } from './loaded-records.ts';
+import { TransactionRequest } from './transaction-request.ts';
+import type { RequestWait, WriteRequest } from './write-request.ts';
+import { requestTimeoutError } from './write-request.ts';
+
+export interface ExecutorDeps {
+  readonly backends: { readonly singleNode: TransactionBackend; readonly ring: TransactionBackend };
+  readonly leadership: LeadershipView;
+  readonly records: ReplicaStore;
+  readonly ring: RingView;
+  readonly system: System;
+  /** True if no other node holds any data. */
+  holdsOnlyCopy(): boolean;
+}
+
+/**
+ * The time slice in which a batch executes in a ring. It grows with the time taken to lock and load
+ * the keys, which would otherwise dominate on a busy machine.
+ */
+const minSliceMs = 10;
+const maxSliceMs = 100;
+const sliceFraction = 0.25;
+/** Extra time for each record that a transaction loads or stores. */
+const recordMs = 1;
+
+/** Key writes and string edits never wait for a step, so they share this empty cache. */
+const noSteps = new StepCache();
+/** Asynchronous steps have timeouts of their own. */
+const awaitingSteps: RequestWait = { expire: () => undefined };
+
+export class Executor {
+  readonly #deps: ExecutorDeps;
+  readonly #commit: (executed: ExecutedTransaction) => void;
+  readonly #context: ExecutionContext;
+
+  constructor(
+    deps: ExecutorDeps,
+    commit: (executed: ExecutedTransaction) => void,
+    relock: (request: WriteRequest) => void,
+  ) {
+    this.#deps = deps;
+    this.#commit = commit;
+    this.#context = { leadership: deps.leadership, relock };
+  }
+
+  execute(records: LoadedRecords): void {
+    const { clock } = this.#deps.system;
+    const { batch } = records;
+    const { first, requests } = batch;
+    let nowMs = first.isSingleNode ? 0 : clock.monotonicMs();
+    const sliceMs = Math.max(minSliceMs, (nowMs - batch.beganAtMs) * sliceFraction);
+    const endAtMs = nowMs + Math.min(sliceMs, maxSliceMs);
+    for (let at = 0; at < requests.length; at += 1) {
+      const request = requests[at] as WriteRequest;
+      if (!request.isPending) continue;
+      if (at > 0 && !first.isSingleNode) nowMs = clock.monotonicMs();
+      if (nowMs > endAtMs || mustWait(records, request)) batch.defer(request);
+      else if (records.isSpeculative) this.#run(records, request, undefined);
+      else if (nowMs > request.deadlineMs) request.fail(requestTimeoutError());
+      else if (!(records.isLocalOnly && this.tryOverwrite(request, batch))) {
+        const edits = this.#editsAfter(requests, at, nowMs);
+        at += edits?.length ?? 0;
+        this.#run(records, request, edits);
+      }
+    }
+    records.discardSpeculative();
+  }
+
+  /**
+   * Executes a plain SET of a cached string without decoding the record that it replaces. Returns
+   * false, having changed nothing, if the request must be executed in full.
+   */
+  tryOverwrite(request: WriteRequest, batch: Batch | undefined): boolean {
+    if (!(request instanceof KeyRequest)) return false;
+    const { records } = this.#deps;
+    const { blindValue, recordKey } = request;
+    if (blindValue === undefined || (batch !== undefined && this.#isStale(request))) return false;
+    const staged = records.stageOverwrite(recordKey, blindValue);
+    if (staged === undefined) return false;
+    const execution = new Execution(this.#context, request, batch, records);
+    execution.rows = [staged];
+    execution.value = new BlindSetResult(staged.row);
+    try {
+      execution.commitWith(this.#commit);
+    } catch (error) {
+      if (error === newMemberNotReadyError) return false;
+      request.fail(error);
+    }
+    return true;
+  }
+
+  /**
+   * Returns the following requests that can share a transaction with the one at `at`. A string is
+   * stored whole, so 100 separate edits of a 10 MB bitmap would write 1 GB.
+   */
+  #editsAfter(
+    requests: readonly WriteRequest[],
+    at: number,
+    nowMs: number,
+  ): WriteRequest[] | undefined {
+    const { editsString, recordKeys, w } = requests[at] as WriteRequest;
+    if (!editsString) return undefined;
+    let end = at + 1;
+    for (; end < requests.length; end += 1) {
+      const next = requests[end] as WriteRequest;
+      if (!next.editsString || next.w !== w || next.recordKeys[0]?.id !== recordKeys[0]?.id) break;
+      if (!next.isPending || nowMs > next.deadlineMs || this.#isStale(next)) break;
+    }
+    return end > at + 1 ? requests.slice(at + 1, end) : undefined;
+  }
+
+  /** True if the request may have been retried on another node (rule: no stale execution). */
+  #isStale({ arrivedAtMs, isSingleNode, skipsLease }: WriteRequest): boolean {
+    const { leadership } = this.#deps;
+    if (isSingleNode) return false;
+    return skipsLease
+      ? leadership.lostLeadershipSince(arrivedAtMs)
+      : leadership.stalledSince(arrivedAtMs);
+  }
+
+  #run(records: LoadedRecords, request: WriteRequest, edits: WriteRequest[] | undefined): void {
+    const { backends } = this.#deps;
+    const isStale = this.#isStale(request);
+    const txn = new TransactionAttempt(
+      request.isSingleNode ? backends.singleNode : backends.ring,
+      records,
+      records.recordsFor(request),
+      request instanceof TransactionRequest ? request.steps : noSteps,
+    );
+    const execution = new Execution(this.#context, request, records.batch, records.store);
+    if (!execution.run(txn, edits)) {
+      this.#prepareRerun(records, request, txn);
+      for (const edit of edits ?? []) records.batch.defer(edit);
+      return;
+    }
+    try {
+      const { changed, flushes } = txn.view;
+      // A peer retries refused writes, so a read pipelined after them must be refused too.
+      const isOrdered = changed.length + flushes.size > 0 || request.origin === 'peer';
+      if (isStale && isOrdered) throw new NotCoordinator();
+      const isOnlyCopy = request.isSingleNode && this.#deps.holdsOnlyCopy();
+      execution.setWrites(txn, records.store.stage(changed, isOnlyCopy));
+      if (request.isExtensible) request.extendDeadline(changed.length * recordMs);
+      execution.commitWith(this.#commit);
+    } catch (error) {
+      txn.view.revert(0);
+      this.#refuse(records.batch, [request, ...(edits ?? [])], error);
+    }
+  }
+
+  #refuse(batch: Batch, requests: readonly WriteRequest[], error: unknown): void {
+    const isTemporary = error === newMemberNotReadyError;
+    if (isTemporary) batch.resumeAfter = sleepFor(this.#deps.system.timers, lockRetryMs);
+    for (const request of requests) {
+      if (isTemporary) batch.defer(request);
+      else request.fail(error);
+    }
+  }
+
+  #prepareRerun(records: LoadedRecords, request: WriteRequest, txn: TransactionAttempt): void {
+    const { batch } = records;
+    records.keepSpeculative(txn.view);
+    if (!(request instanceof TransactionRequest)) {
+      batch.defer(request);
+      return;
+    }
+    try {
+      request.prepareRerun(
+        txn,
+        ({ slot }) => request.isSingleNode || this.#deps.ring.isOwner(slot),
+      );
+    } catch (error) {
+      // Replying may start further requests, which must not see the speculative changes.
+      void Promise.resolve().then(() => request.fail(error));
+      return;
+    }
+    const resume = (): void => {
+      request.waitsFor = undefined;
+      if (request.isExtensible) request.extendDeadline(request.recordKeys.length * recordMs);
+    };
+    request.waitsFor = awaitingSteps;
+    const steps = andThen(request.steps.settled(), resume);
+    // Later commands of the connection may be queued behind a transaction with declared keys, so it
+    // keeps its place. Any other gives it up, because a step may need the same locks.
+    if (!isPromise(steps)) batch.defer(request);
+    else if (request.declaresAllKeys && !request.isSingleNode) {
+      batch.resumeAfter = steps;
+      batch.defer(request);
+    } else void steps.then(() => this.#context.relock(request));
+  }
+}
+
+/** True if the request must stay behind an earlier one in its batch that has not committed. */
+function mustWait({ batch, isSpeculative }: LoadedRecords, request: WriteRequest): boolean {
+  if (batch.resumeAfter !== undefined) return true;
+  // Speculation saves round trips, and only for transactions that may need further keys.
+  return isSpeculative && (request.isSingleNode || request.declaresAllKeys);
+}

@@ -1,0 +1,197 @@
+/**
+ * Wire format of the requests that one node forwards to another in a tick. Their results come back
+ * as they complete, in any number of partial replies.
+ *
+ *   message    request*
+ *   request    u8 op | u8 flags | varint timeoutMs | (key write or length-prefixed commands)
+ *   key write  key header (message-header.ts) | varint w | varint r | context, if flagged
+ *              | update:  length-prefixed update (model/strings/update-codec.ts)
+ *              | put:     expiry (7) | length-prefixed value
+ *              | remove:  nothing
+ *   reply      (varint request index | u8 isError | length-prefixed result or error text)*
+ *
+ * Commands and their results are encoded by commands/forwarding/. The result of a key write is
+ * u8 flags | context | old value | new value, or empty if it has nothing to report but success.
+ */
+
+import { ByteReader } from '../../base/byte-reader.ts';
+import { ByteWriter } from '../../base/byte-writer.ts';
+import { emptyBytes } from '../../base/bytes.ts';
+import { addVersionVector, readVersionVector } from '../../model/causal/message-codec.ts';
+import { dotBytes } from '../../model/causal/record-codec.ts';
+import { emptyVersionVector } from '../../model/causal/version-vector.ts';
+import type { Update, VisibleValue } from '../../model/strings/update.ts';
+import { decodeUpdate, updateBytes, writeUpdate } from '../../model/strings/update-codec.ts';
+import type { PutRequest, UpdateResult, WriteOptions } from '../coordinator/common/coordinator.ts';
+import type { KeyMessageHeader } from '../coordinator/common/message-header.ts';
+import { decodeKeyHeader, writeKeyHeader } from '../coordinator/common/message-header.ts';
+import { isBlindSet } from '../coordinator/common/update-core.ts';
+import type { TransactionTraits } from '../transactions/transaction.ts';
+
+export type ForwardedKeyWrite =
+  | { readonly op: 'update'; readonly update: Update; readonly options: WriteOptions | undefined }
+  | { readonly op: 'put'; readonly request: PutRequest };
+
+export interface ForwardedKeyRequest extends KeyMessageHeader {
+  readonly write: ForwardedKeyWrite;
+  readonly timeoutMs: number;
+  readonly w: number;
+  readonly r: number;
+  readonly skipsLease: boolean;
+}
+
+export interface ForwardedCommands {
+  readonly commands: Buffer;
+  readonly timeoutMs: number;
+  readonly traits: TransactionTraits | undefined;
+}
+
+export type ForwardedRequest = ForwardedKeyRequest | ForwardedCommands;
+
+const ops = { update: 0, put: 1, remove: 2, commands: 3 } as const;
+const keyFlags = { skipsLease: 1, hasContext: 2, returnsContext: 4, detectsCreation: 8 } as const;
+const commandFlags = { overwrites: 1, declaresAllKeys: 2, editsString: 4 } as const;
+const resultFlags = { applied: 1, hasBefore: 2, hasAfter: 4, isCreation: 8 } as const;
+
+export function writeForwardedCommands(writer: ByteWriter, request: ForwardedCommands): void {
+  const { commands, timeoutMs, traits } = request;
+  const flags =
+    (traits?.overwrites ? commandFlags.overwrites : 0) |
+    (traits?.declaresAllKeys ? commandFlags.declaresAllKeys : 0) |
+    (traits?.editsString ? commandFlags.editsString : 0);
+  writer.byte(ops.commands).byte(flags).varint(timeoutMs).lengthPrefixed(commands);
+}
+
+export function writeForwardedKeyRequest(writer: ByteWriter, request: ForwardedKeyRequest): void {
+  const { write } = request;
+  const options: WriteOptions | undefined = write.op === 'put' ? write.request : write.options;
+  const flags =
+    (request.skipsLease ? keyFlags.skipsLease : 0) |
+    (options?.context ? keyFlags.hasContext : 0) |
+    (options?.returnsContext ? keyFlags.returnsContext : 0) |
+    (options?.detectsCreation ? keyFlags.detectsCreation : 0);
+  const isRemove = write.op === 'put' && write.request.value === undefined;
+  writer
+    .byte(isRemove ? ops.remove : ops[write.op])
+    .byte(flags)
+    .varint(request.timeoutMs);
+  writeKeyHeader(writer, request).varint(request.w).varint(request.r);
+  if (options?.context) addVersionVector(writer, options.context);
+  if (write.op === 'update') {
+    const length = updateBytes(write.update);
+    writer.varint(length).fill(length, (target, at) => writeUpdate(target, at, write.update));
+  } else if (write.request.value !== undefined)
+    writer.timestamp(write.request.expireAtMs).lengthPrefixed(write.request.value);
+}
+
+/** Values and commands are views of `body`. */
+export function decodeForwardedRequests(body: Buffer): readonly ForwardedRequest[] {
+  const reader = new ByteReader('a forwarded request', body);
+  const requests: ForwardedRequest[] = [];
+  while (!reader.isAtEnd) {
+    const op = reader.byte();
+    const flags = reader.byte();
+    const timeoutMs = reader.varint();
+    if (op === ops.commands) {
+      requests.push({
+        commands: reader.bytes(reader.varint()),
+        timeoutMs,
+        traits: traitsOf(flags),
+      });
+      continue;
+    }
+    const { recordKey, layout, flushTimestamp } = decodeKeyHeader(reader);
+    if (recordKey.isElement) throw reader.error('names an element instead of a key');
+    const w = reader.varint();
+    const r = reader.varint();
+    const write = readKeyWrite(reader, op, flags);
+    const skipsLease = (flags & keyFlags.skipsLease) !== 0;
+    requests.push({ recordKey, layout, flushTimestamp, write, timeoutMs, w, r, skipsLease });
+  }
+  return requests;
+}
+
+function traitsOf(flags: number): TransactionTraits | undefined {
+  if (flags === 0) return undefined;
+  return {
+    overwrites: (flags & commandFlags.overwrites) !== 0,
+    declaresAllKeys: (flags & commandFlags.declaresAllKeys) !== 0,
+    editsString: (flags & commandFlags.editsString) !== 0,
+  };
+}
+
+function readKeyWrite(reader: ByteReader, op: number, flags: number): ForwardedKeyWrite {
+  const context = (flags & keyFlags.hasContext) === 0 ? undefined : readVersionVector(reader);
+  if (op === ops.update) {
+    const update = decodeUpdate(reader.bytes(reader.varint()));
+    if ((flags & ~keyFlags.skipsLease) === 0) return { op: 'update', update, options: undefined };
+    const returnsContext = (flags & keyFlags.returnsContext) !== 0;
+    const detectsCreation = (flags & keyFlags.detectsCreation) !== 0;
+    return { op: 'update', update, options: { context, returnsContext, detectsCreation } };
+  }
+  if (op !== ops.put && op !== ops.remove) throw reader.error(`has the unknown operation ${op}`);
+  if (context === undefined) throw reader.error('has no causal context');
+  const expireAtMs = op === ops.put ? reader.timeMs() : 0;
+  const value = op === ops.put ? reader.bytes(reader.varint()) : undefined;
+  return { op: 'put', request: { context, expireAtMs, value } };
+}
+
+export interface ForwardedResult {
+  readonly index: number;
+  readonly isError: boolean;
+  readonly bytes: Buffer;
+}
+
+export function writeForwardedResult(writer: ByteWriter, result: ForwardedResult): void {
+  writer.varint(result.index).byte(Number(result.isError)).lengthPrefixed(result.bytes);
+}
+
+export function readForwardedResult(reader: ByteReader): ForwardedResult {
+  const index = reader.varint();
+  const isError = reader.byte() !== 0;
+  const length = reader.varint();
+  return { index, isError, bytes: length === 0 ? emptyBytes : reader.bytes(length) };
+}
+
+const plainSuccess: UpdateResult = {
+  applied: true,
+  before: undefined,
+  after: undefined,
+  vv: emptyVersionVector,
+};
+
+/** Omits the parts of the result that the sender of `write` already has or did not request. */
+export function encodeUpdateResult(write: ForwardedKeyWrite, result: UpdateResult): Buffer {
+  const { applied, before, isCreation } = result;
+  const after = write.op === 'update' && isBlindSet(write.update) ? undefined : result.after;
+  const vv = write.op === 'put' || write.options?.returnsContext ? result.vv : emptyVersionVector;
+  const flags =
+    (applied ? resultFlags.applied : 0) |
+    (before ? resultFlags.hasBefore : 0) |
+    (after ? resultFlags.hasAfter : 0) |
+    (isCreation ? resultFlags.isCreation : 0);
+  if (flags === resultFlags.applied && vv.length === 0) return emptyBytes;
+  const valueBytes = (before?.bytes.length ?? 0) + (after?.bytes.length ?? 0);
+  const writer = new ByteWriter(32 + valueBytes + vv.length * dotBytes).byte(flags);
+  addVersionVector(writer, vv);
+  if (before) writer.timestamp(before.expireAtMs).lengthPrefixed(before.bytes);
+  if (after) writer.timestamp(after.expireAtMs).lengthPrefixed(after.bytes);
+  return writer.finish();
+}
+
+/** Values are views of `body`. */
+export function decodeUpdateResult(body: Buffer): UpdateResult {
+  if (body.length === 0) return plainSuccess;
+  const reader = new ByteReader('an update result', body);
+  const flags = reader.byte();
+  const vv = readVersionVector(reader);
+  const before = (flags & resultFlags.hasBefore) === 0 ? undefined : readVisible(reader);
+  const after = (flags & resultFlags.hasAfter) === 0 ? undefined : readVisible(reader);
+  const result = { applied: (flags & resultFlags.applied) !== 0, before, after, vv };
+  return (flags & resultFlags.isCreation) === 0 ? result : { ...result, isCreation: true };
+}
+
+function readVisible(reader: ByteReader): VisibleValue {
+  const expireAtMs = reader.timeMs();
+  return { expireAtMs, bytes: reader.bytes(reader.varint()) };
+}

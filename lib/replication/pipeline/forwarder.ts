@@ -1,0 +1,220 @@
+/**
+ * Forwards requests to the nodes that execute them. All requests for a member in one tick share a
+ * message. Each result is delivered as soon as it is ready, so a slow request delays no other.
+ */
+
+import { assert } from '../../base/assert.ts';
+import { ByteReader, CodecError } from '../../base/byte-reader.ts';
+import { ByteWriter } from '../../base/byte-writer.ts';
+import { pooledCopy } from '../../base/bytes.ts';
+import { RedisError } from '../../base/errors.ts';
+import { Deferred, noop } from '../../base/maybe-promise.ts';
+import type { InFlight } from '../../cluster/leadership/in-flight.ts';
+import { PeerError } from '../../cluster/transport/transport.ts';
+import type { Replica } from '../../storage/replica/replica.ts';
+import { transferMs } from '../coordinator/common/deadlines.ts';
+import type { PeerCallDeps } from '../coordinator/common/deps.ts';
+import type { OperationCounts } from '../coordinator/common/operation-counts.ts';
+import type { OutboxMessage } from '../coordinator/common/outbox.ts';
+import { callMember, Outbox } from '../coordinator/common/outbox.ts';
+import { NoResponseError } from '../coordinator/common/quorum-errors.ts';
+import type { ForwardedCommands, ForwardedResult } from './forward-messages.ts';
+import {
+  readForwardedResult,
+  writeForwardedCommands,
+  writeForwardedKeyRequest,
+} from './forward-messages.ts';
+import { KeyRequest } from './key-request.ts';
+import { pipelineKinds } from './peer-kinds.ts';
+import { TransactionRequest } from './transaction-request.ts';
+import type { RequestWait, WriteRequest } from './write-request.ts';
+
+export interface ForwarderDeps extends PeerCallDeps {
+  readonly counts: OperationCounts;
+  /** The forwarded messages in flight, for which a node waits before it exits. */
+  readonly forwardedTransactions: InFlight;
+  readonly replica: Replica;
+}
+
+/** Forwarded commands get this many request timeouts, because their executor extends its own. */
+const commandTimeouts = 4;
+
+/** The part of a request that receives its result. */
+type ResultReceiver = Pick<WriteRequest, 'isPending' | 'decodeResult' | 'succeed' | 'fail'>;
+
+export class Forwarder {
+  readonly #deps: ForwarderDeps;
+  readonly #outbox: Outbox<ForwardMessage>;
+
+  constructor(deps: ForwarderDeps) {
+    this.#deps = deps;
+    this.#outbox = new Outbox(deps.transport, (member) => new ForwardMessage(deps, member));
+  }
+
+  forward(member: number, request: WriteRequest): void {
+    this.#deps.counts.forwards += 1;
+    if (request instanceof KeyRequest) this.#forwardKeyWrite(member, request);
+    else if (request instanceof TransactionRequest) this.#forwardTransaction(member, request);
+  }
+
+  /** Runs commands on a particular member, as CLIENT KILL does, and returns their encoded reply. */
+  runOn(member: number, commands: Buffer): Deferred<Buffer> {
+    const result = new Deferred<Buffer>();
+    this.#addCommands(
+      member,
+      { commands, timeoutMs: this.#commandTimeoutMs(), traits: undefined },
+      {
+        isPending: true,
+        decodeResult: (bytes) => result.resolve(bytes),
+        succeed: noop,
+        fail: (error) => result.reject(error),
+      },
+    );
+    return result;
+  }
+
+  #forwardKeyWrite(member: number, request: KeyRequest): void {
+    const { replica, ring, settings } = this.#deps;
+    const { recordKey, write, skipsLease } = request;
+    assert(write.op !== 'second-round', 'a second round must run on the node that ran the first');
+    const { r, configuredW } = settings().quorum(recordKey.db);
+    const message = this.#outbox.messageFor(member, request.valueBytes);
+    const timeoutMs = Math.max(0, Math.floor(request.deadlineMs - message.createdAtMs));
+    writeForwardedKeyRequest(message.body, {
+      recordKey,
+      layout: ring.oldest,
+      flushTimestamp: replica.flushed.of(recordKey.db),
+      write,
+      timeoutMs,
+      w: request.w ?? configuredW,
+      r,
+      skipsLease,
+    });
+    message.add(request, timeoutMs);
+    request.waitsFor = message;
+  }
+
+  #forwardTransaction(member: number, request: TransactionRequest): void {
+    const { remote, traits } = request.options;
+    assert(remote !== undefined, 'a forwarded transaction must have a remote form');
+    let commands: Buffer;
+    try {
+      commands = remote.encode(request.result);
+    } catch (error) {
+      request.fail(error);
+      return;
+    }
+    const nowMs = this.#deps.system.clock.monotonicMs();
+    if (request.isExtensible) request.deadlineMs = nowMs + this.#commandTimeoutMs();
+    request.deadlineMs += transferMs(commands.length);
+    const timeoutMs = Math.max(0, Math.floor(request.deadlineMs - nowMs));
+    request.waitsFor = this.#addCommands(member, { commands, timeoutMs, traits }, request);
+  }
+
+  #addCommands(
+    member: number,
+    request: ForwardedCommands,
+    receiver: ResultReceiver,
+  ): ForwardMessage {
+    const message = this.#outbox.messageFor(member, request.commands.length);
+    writeForwardedCommands(message.body, request);
+    message.add(receiver, request.timeoutMs);
+    return message;
+  }
+
+  #commandTimeoutMs(): number {
+    return this.#deps.settings().timeoutMs * commandTimeouts;
+  }
+}
+
+const initialBufferBytes = 1024;
+
+class ForwardMessage implements OutboxMessage, RequestWait {
+  readonly body: ByteWriter = new ByteWriter(initialBufferBytes);
+  readonly member: number;
+  readonly createdAtMs: number;
+  readonly #deps: ForwarderDeps;
+  /** An entry is cleared when its result arrives. */
+  readonly #receivers: (ResultReceiver | undefined)[] = [];
+  readonly #done = new Deferred<void>();
+  #timeoutMs = 0;
+
+  constructor(deps: ForwarderDeps, member: number) {
+    this.#deps = deps;
+    this.member = member;
+    this.createdAtMs = deps.system.clock.monotonicMs();
+    void deps.forwardedTransactions.trackForwarded(this.#done);
+  }
+
+  add(receiver: ResultReceiver, timeoutMs: number): void {
+    this.#receivers.push(receiver);
+    this.#timeoutMs = Math.max(this.#timeoutMs, timeoutMs);
+  }
+
+  send(): void {
+    const deliver = (reply: Buffer): void => this.#deliver(reply);
+    const message = { kind: pipelineKinds.forward, body: this.body.finish(), onPart: deliver };
+    callMember(this.#deps, this.member, message, this.#timeoutMs).listen(
+      (reply) => {
+        deliver(reply);
+        this.#end(undefined);
+      },
+      (error) => this.#end(error),
+    );
+  }
+
+  expire(): RedisError {
+    return this.#toClientError(new PeerError('timeout'));
+  }
+
+  /** An unreadable reply is ignored, so its requests end as unanswered. */
+  #deliver(reply: Buffer): void {
+    const reader = new ByteReader('a forwarded result', pooledCopy(reply));
+    try {
+      while (!reader.isAtEnd) this.#deliverOne(readForwardedResult(reader));
+    } catch (error) {
+      if (!(error instanceof CodecError)) throw error;
+    }
+  }
+
+  #deliverOne({ index, isError, bytes }: ForwardedResult): void {
+    const receiver = this.#receivers[index];
+    if (receiver?.isPending !== true) return;
+    this.#receivers[index] = undefined;
+    let value: unknown;
+    try {
+      if (isError) throw this.#toClientError(new PeerError('refused', bytes.toString()));
+      value = receiver.decodeResult(bytes);
+    } catch (error) {
+      receiver.fail(error instanceof CodecError ? unreadableReplyError(error) : error);
+      return;
+    }
+    receiver.succeed(value);
+  }
+
+  #end(error: unknown): void {
+    let failure: RedisError | undefined;
+    for (const receiver of this.#receivers) {
+      if (receiver === undefined) continue;
+      failure ??= this.#toClientError(error instanceof PeerError ? error : new PeerError('lost'));
+      receiver.fail(failure);
+    }
+    this.#done.resolve();
+  }
+
+  #toClientError(error: PeerError): RedisError {
+    const name = this.#deps.ring.nameOf(this.member);
+    const cause = error.remoteError;
+    if (error.code === 'overloaded' || cause?.code === 'busy')
+      return new RedisError(`CLUSTERDOWN coordinator ${name} is overloaded`, 'busy');
+    if (cause === undefined) return new NoResponseError(error, `no reply from coordinator ${name}`);
+    if (cause instanceof RedisError) return cause;
+    return cause.code === 'unknown'
+      ? new RedisError(`UNCERTAIN disk failure on ${name}; the write may have been applied`)
+      : new RedisError(`CLUSTERDOWN storage error on coordinator ${name}: ${cause.code}`);
+  }
+}
+
+function unreadableReplyError({ message }: CodecError): RedisError {
+  return new RedisError(`UNCERTAIN the reply from the coordinator cannot be read: ${message}`);
+}

@@ -1,0 +1,48 @@
+/**
+ * Wire format of the lease messages.
+ *
+ *   acquireLease   lease id u48 | a length-prefixed storage key for each key
+ *                  -> varint milliseconds spent waiting for the keys
+ *   releaseLease   lease id u48
+ *   renewLease     lease id u48
+ */
+
+import { ByteReader } from '../../base/byte-reader.ts';
+import { ByteWriter } from '../../base/byte-writer.ts';
+import { type RecordKey, readRecordKey } from '../../storage/records/record-key.ts';
+
+const initialBufferBytes = 256;
+const leaseIdBytes = 6;
+
+export function encodeLeaseRequest(leaseId: number, recordKeys: readonly RecordKey[]): Buffer {
+  const writer = new ByteWriter(initialBufferBytes).u48(leaseId);
+  for (const { storageKey } of recordKeys) writer.lengthPrefixed(storageKey);
+  return writer.finish();
+}
+
+export function decodeLeaseRequest(body: Buffer): {
+  readonly leaseId: number;
+  readonly recordKeys: RecordKey[];
+} {
+  const reader = new ByteReader('a lease request', body);
+  const leaseId = reader.u48();
+  const recordKeys: RecordKey[] = [];
+  while (!reader.isAtEnd) recordKeys.push(readRecordKey(reader));
+  return { leaseId, recordKeys };
+}
+
+export function encodeLeaseResponse(waitedMs: number): Buffer {
+  return new ByteWriter(initialBufferBytes).varint(Math.ceil(waitedMs)).finish();
+}
+
+export function decodeLeaseResponse(body: Buffer): number {
+  return new ByteReader('a lease response', body).varint();
+}
+
+export function encodeLeaseId(leaseId: number): Buffer {
+  return new ByteWriter(leaseIdBytes).u48(leaseId).finish();
+}
+
+export function decodeLeaseId(body: Buffer): number {
+  return new ByteReader('a lease id', body).u48();
+}

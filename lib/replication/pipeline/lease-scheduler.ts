@@ -1,0 +1,172 @@
+/**
+ * Locks the keys of requests that span several slots, or whose slot this node does not coordinate
+ * at the moment. Each batch acquires one lease from the coordinators of its keys (leases.ts).
+ */
+
+import { NotCoordinator, RedisError } from '../../base/errors.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
+import { Deferred, isPromise } from '../../base/maybe-promise.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
+import { sleepFor } from '../../base/runtime/interfaces.ts';
+import type { WaitTracker } from '../../base/runtime/wait-tracker.ts';
+import type { InFlight } from '../../cluster/leadership/in-flight.ts';
+import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import type { RecordKey } from '../../storage/records/record-key.ts';
+import { Batch, maxBatchSize, nextBatchSize } from './batch.ts';
+import type { LeaseClient } from './leases.ts';
+import type { ClaimSlots, SlotQueueEntry } from './slot-queues.ts';
+import { SlotQueues } from './slot-queues.ts';
+import { TransactionRequest } from './transaction-request.ts';
+import type { WriteRequest } from './write-request.ts';
+import { distinctSlots } from './write-request.ts';
+
+export interface LeaseSchedulerDeps {
+  readonly decisions: InFlight;
+  readonly inFlight: InFlight;
+  readonly leases: Pick<LeaseClient, 'acquire'>;
+  readonly longWaits: WaitTracker;
+  readonly ring: RingView;
+  readonly system: System;
+}
+
+/** Delay before a request tries again for a lease, or for a ring that is not ready. */
+export const lockRetryMs = 20;
+/** While its queue advances, a transaction may wait for this many request timeouts. */
+const queueTimeouts = 2;
+
+const crossSlotMessage =
+  'CROSSSLOT no node owns all keys of this transaction or script; use the same {hash ' +
+  'tag} in their names';
+
+class QueuedRequest implements SlotQueueEntry {
+  readonly request: WriteRequest;
+  readonly slots: readonly number[];
+  readonly isRerun: boolean;
+  readonly resumeAfter: MaybePromise<void>;
+
+  constructor(request: WriteRequest, resumeAfter?: MaybePromise<void>, isRerun = false) {
+    this.request = request;
+    this.slots = distinctSlots(request.recordKeys);
+    this.resumeAfter = resumeAfter;
+    this.isRerun = isRerun;
+  }
+
+  advance(): void {
+    const { request } = this;
+    if (request.isExtensible && request.isWithin(queueTimeouts)) request.extendDeadline();
+  }
+
+  fail(error: unknown): void {
+    this.request.fail(error);
+  }
+}
+
+export class LeaseScheduler {
+  readonly #deps: LeaseSchedulerDeps;
+  readonly #onLocked: (batch: Batch) => void;
+  readonly #queues = new SlotQueues<QueuedRequest>((queue, claim) => this.#serve(queue, claim));
+  /** Requests of this tick that will share a lease. */
+  #gathered: QueuedRequest[] = [];
+
+  constructor(deps: LeaseSchedulerDeps, onLocked: (batch: Batch) => void) {
+    this.#deps = deps;
+    this.#onLocked = onLocked;
+  }
+
+  /** True if later requests on the slot must queue here. */
+  isClaimed(slot: number): boolean {
+    return this.#queues.isClaimed(slot);
+  }
+
+  /**
+   * Unrelated requests share a lease only if their keys are known, because a speculative run defers
+   * the rest of its batch.
+   */
+  schedule(request: WriteRequest): void {
+    const isRerun = request instanceof TransactionRequest && request.reruns > 0;
+    const entry = new QueuedRequest(request, undefined, isRerun);
+    if (!request.declaresAllKeys) this.#queues.join([entry]);
+    else if (this.#gathered.push(entry) === 1)
+      this.#deps.system.timers.soon(() => this.#queues.join(this.#gathered.splice(0)));
+  }
+
+  /** Queues requests that share their first slot. */
+  scheduleInOrder(requests: readonly WriteRequest[], resumeAfter: MaybePromise<void>): void {
+    this.#queues.join(requests.map((request) => new QueuedRequest(request, resumeAfter)));
+  }
+
+  /** Runs one batch from the head of the queue, and returns the entries that remain. */
+  async #serve(
+    queue: readonly QueuedRequest[],
+    claim: ClaimSlots,
+  ): Promise<readonly QueuedRequest[]> {
+    const head = queue.slice(0, maxBatchSize);
+    head.length = nextBatchSize(head.map(({ request }) => request));
+    const rest = queue.slice(head.length);
+    for (const { resumeAfter } of head) if (isPromise(resumeAfter)) await resumeAfter;
+    const requests = head.map(({ request }) => request).filter((one) => this.#mayExecute(one));
+    if (requests.length === 0) return rest;
+    const done = new Deferred<void>();
+    const onBatchDone = ({ lease }: Batch): void => {
+      lease?.release();
+      done.resolve();
+    };
+    const batch = new Batch(requests, { onBatchDone });
+    if (await this.#acquire(batch)) {
+      claim(batch.recordKeys.map(({ slot }) => slot));
+      for (const { sinceMs, slots } of requests)
+        this.#deps.longWaits.recordAll('queue', sinceMs, () => slots);
+      this.#onLocked(batch);
+    } else {
+      batch.deferAll();
+      batch.finish();
+    }
+    await done;
+    const { deferred = [], resumeAfter } = batch;
+    return [...deferred.map((request) => new QueuedRequest(request, resumeAfter)), ...rest];
+  }
+
+  /** Fails a request that needs keys that this node does not own. */
+  #mayExecute(request: WriteRequest): boolean {
+    const { ring } = this.#deps;
+    if (!request.isPending) return false;
+    if (this.#owns(request.recordKeys)) return true;
+    // If its declared keys have moved, the request can be routed to a new owner.
+    const hasMoved = !request.slots.every((slot) => ring.isOwner(slot));
+    request.fail(hasMoved ? new NotCoordinator() : new RedisError(crossSlotMessage));
+    return false;
+  }
+
+  #owns(recordKeys: readonly RecordKey[]): boolean {
+    return recordKeys.every(({ slot }) => this.#deps.ring.isOwner(slot));
+  }
+
+  /**
+   * Retries while a grantor fails or is not coordinating yet. Each try is a separate in-flight
+   * operation, because a member that is acquiring leadership waits for earlier operations and grants
+   * no leases meanwhile.
+   */
+  async #acquire(batch: Batch): Promise<boolean> {
+    const { decisions, inFlight, leases, ring, system } = this.#deps;
+    while (batch.requests.some(({ isPending }) => isPending) && this.#owns(batch.recordKeys)) {
+      // Just after a layout is retired, two nodes may both consider themselves the coordinator.
+      if (!ring.isDisputed) {
+        const { oldest } = ring;
+        const cohort = inFlight.begin();
+        batch.beganAtMs = system.clock.monotonicMs();
+        try {
+          batch.lease = await leases.acquire(batch.recordKeys);
+          batch.inFlight = cohort;
+          batch.decisions = decisions.begin();
+          // After a layout change, the keys may have different grantors.
+          return ring.oldest === oldest && batch.lease.isValid();
+        } catch (error) {
+          cohort.end();
+          if (!(error instanceof RedisError)) throw error;
+        }
+      }
+      await sleepFor(system.timers, lockRetryMs);
+    }
+    return false;
+  }
+}

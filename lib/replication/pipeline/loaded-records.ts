@@ -1,0 +1,153 @@
+/**
+ * The records on which a batch executes. They are valid for the current tick.
+ *
+ * Once one transaction misses a key, the later ones in the batch cannot produce valid results. They
+ * still run, on top of its speculative changes, to discover the keys that they will need after it
+ * commits. Twenty workers that each want the next job in a queue thus request twenty different jobs.
+ */
+
+import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
+import { mergeRecords } from '../../model/causal/record.ts';
+import { haveSameWinner, withoutFlushed } from '../../model/causal/visibility.ts';
+import type { RecordKey } from '../../storage/records/record-key.ts';
+import type { RecordStore, ReplicaStore } from '../../storage/replica/record-store.ts';
+import type { Replica } from '../../storage/replica/replica.ts';
+import type { OpenStagedRecord, StagedRecord } from '../../storage/replica/staged-record.ts';
+import type { QuorumRecord } from '../coordinator/reads/digest-reads.ts';
+import type { RecordSource } from '../transactions/transaction-backend.ts';
+import type { TransactionView } from '../transactions/transaction-view.ts';
+import type { Batch } from './batch.ts';
+import type { LockTable } from './lock-table.ts';
+import { keyLockId } from './lock-table.ts';
+import type { WriteRequest } from './write-request.ts';
+
+export interface LoadedRecordsDeps {
+  readonly locks: LockTable;
+  readonly records: ReplicaStore;
+  readonly replica: Replica;
+}
+
+const noRecords: StagedRecord[] = [];
+
+export class LoadedRecords implements RecordSource {
+  readonly batch: Batch;
+  readonly store: RecordStore;
+  readonly nowMs: number;
+  /** The records of the batch's keys before any request has executed. */
+  opened: StagedRecord[] = noRecords;
+  readonly #deps: LoadedRecordsDeps;
+  readonly #known: ReadonlyMap<string, QuorumRecord> | undefined;
+  readonly #openLoaded: OpenStagedRecord | undefined;
+  #keyIds: Set<string> | undefined;
+  #speculativeViews: TransactionView[] | undefined;
+
+  /** `known` holds the quorum's records by key id, except where the local one was confirmed. */
+  constructor(
+    deps: LoadedRecordsDeps,
+    batch: Batch,
+    store: RecordStore,
+    nowMs: number,
+    known?: ReadonlyMap<string, QuorumRecord>,
+    openLoaded?: OpenStagedRecord,
+  ) {
+    this.#deps = deps;
+    this.batch = batch;
+    this.store = store;
+    this.nowMs = nowMs;
+    this.#known = known;
+    this.#openLoaded = openLoaded;
+  }
+
+  /** True if the records are exactly those of the local replica. */
+  get isLocalOnly(): boolean {
+    return this.#known === undefined && this.store === this.#deps.records;
+  }
+
+  get isSpeculative(): boolean {
+    return this.#speculativeViews !== undefined;
+  }
+
+  /** Opens the batch's keys, and returns false if any of them must be loaded first. */
+  openAll(): boolean {
+    this.opened = this.#openEach(this.batch.recordKeys);
+    return this.opened.length === this.batch.recordKeys.length;
+  }
+
+  /** Returns the current records of a request's keys. */
+  recordsFor({ recordKeys }: WriteRequest): StagedRecord[] {
+    if (this.batch.requests.length === 1) return this.opened;
+    return this.isSpeculative ? [] : this.#openEach(recordKeys);
+  }
+
+  open(recordKey: RecordKey, flushedBy?: Timestamp): StagedRecord | undefined {
+    // An element's key was opened first, so the run is speculative already.
+    if (this.isSpeculative) return recordKey.isElement ? this.#openAny(recordKey) : undefined;
+    if (recordKey.isElement) return this.#openLocal(recordKey, flushedBy);
+    return this.#mayOpen(recordKey) ? this.#openMerged(recordKey, flushedBy) : undefined;
+  }
+
+  guess(recordKey: RecordKey): StagedRecord {
+    return this.#openAny(recordKey) ?? this.#deps.records.openSpeculative(recordKey, this.nowMs);
+  }
+
+  /** Leaves the changes of a speculative run visible until `discardSpeculative`. */
+  keepSpeculative(view: TransactionView): void {
+    this.#speculativeViews ??= [];
+    this.#speculativeViews.unshift(view);
+  }
+
+  discardSpeculative(): void {
+    if (this.#speculativeViews !== undefined)
+      for (const view of this.#speculativeViews) view.revert(0);
+  }
+
+  #openEach(recordKeys: readonly RecordKey[]): StagedRecord[] {
+    let opened: StagedRecord[] | undefined;
+    for (const recordKey of recordKeys) {
+      const staged = recordKey.isElement ? undefined : this.#openMerged(recordKey);
+      if (staged === undefined) continue;
+      if (opened === undefined) opened = [staged];
+      else opened.push(staged);
+    }
+    return opened ?? [];
+  }
+
+  /** A ring must have locked and loaded the key. A single node may use any uncontended key. */
+  #mayOpen(recordKey: RecordKey): boolean {
+    const { first, owner, recordKeys } = this.batch;
+    if (first.isSingleNode) {
+      const holder: object | undefined = this.#deps.locks.holderOf(keyLockId(recordKey.hash32));
+      return holder === undefined || holder === owner;
+    }
+    this.#keyIds ??= new Set(recordKeys.map(({ id }) => id));
+    return this.#keyIds.has(recordKey.id);
+  }
+
+  #openMerged(recordKey: RecordKey, flushedBy = 0): StagedRecord | undefined {
+    const staged = this.#openLocal(recordKey, flushedBy);
+    const known = this.#known?.get(recordKey.id);
+    if (staged === undefined || known === undefined) return staged;
+    const { flushed, prunedActors } = this.#deps.replica;
+    // An earlier transaction in the same tick may have flushed the database.
+    const flushTimestamp = Math.max(flushedBy, flushed.of(recordKey.db));
+    const remote = withoutFlushed(prunedActors.strip(recordKey, known.record), flushTimestamp);
+    const merged = mergeRecords(staged.record, remote);
+    staged.applyQuorumRead(merged, known.isReplicated && haveSameWinner(merged, known.record));
+    return staged;
+  }
+
+  #openLocal(recordKey: RecordKey, flushedBy?: Timestamp): StagedRecord | undefined {
+    return this.#openLoaded === undefined
+      ? this.store.open(recordKey, this.nowMs, flushedBy)
+      : this.#openLoaded(recordKey, flushedBy);
+  }
+
+  /** Returns a record as earlier speculative runs left it, or else the local copy. */
+  #openAny(recordKey: RecordKey): StagedRecord | undefined {
+    for (const view of this.#speculativeViews ?? []) {
+      const staged = view.opened(recordKey);
+      if (staged !== undefined) return staged;
+    }
+    return this.#openLocal(recordKey);
+  }
+}

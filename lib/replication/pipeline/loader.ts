@@ -1,0 +1,357 @@
+/**
+ * The load stage. In a ring it first makes sure that the local replica has every write that a read
+ * quorum has. It then brings the records into memory, and passes them on in the same tick.
+ *
+ * Writes that do not depend on the current value skip the quorum, unless they replace a collection:
+ * they must then supersede as many of its elements as can be found.
+ */
+
+import type { RedisError } from '../../base/errors.ts';
+import { hasCode, NotCoordinator, StoreError } from '../../base/errors.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
+import { awaitAll, runWithCallbacks } from '../../base/maybe-promise.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
+import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import type { Record } from '../../model/causal/record.ts';
+import type { FlushTimestamps } from '../../storage/records/flush-timestamps.ts';
+import type { RecordKey } from '../../storage/records/record-key.ts';
+import type { HintStore } from '../../storage/replica/hint-store.ts';
+import type { LoadOptions } from '../../storage/replica/point-lookup.ts';
+import { canSkipLoadWithQuorum, combineLookupModes } from '../../storage/replica/point-lookup.ts';
+import type { RecordStore } from '../../storage/replica/record-store.ts';
+import type { OpenStagedRecord, StagedRecord } from '../../storage/replica/staged-record.ts';
+import type { LeadershipView, OperationSettings } from '../coordinator/common/deps.ts';
+import type { ExpiryBarrier } from '../coordinator/common/expiry-barrier.ts';
+import { overlappingR } from '../coordinator/common/read-quorum-tracker.ts';
+import type { QuorumRecord } from '../coordinator/reads/digest-reads.ts';
+import { Batch } from './batch.ts';
+import { KeyRequest } from './key-request.ts';
+import type { LeafCheckListener } from './leaf-checks.ts';
+import type { LoadedRecordsDeps } from './loaded-records.ts';
+import { LoadedRecords } from './loaded-records.ts';
+import type { PendingCommits } from './pending-commits.ts';
+import type { QuorumLoader } from './quorum-loader.ts';
+import { SingleRecordStore } from './single-record-store.ts';
+import { batchReadQuorum } from './sloppy-quorum.ts';
+import { TransactionRequest } from './transaction-request.ts';
+import type { RequestWait, WriteRequest } from './write-request.ts';
+import { requestTimeoutError } from './write-request.ts';
+
+export interface LoaderDeps extends LoadedRecordsDeps {
+  readonly expiries: ExpiryBarrier;
+  readonly hints: HintStore;
+  readonly leadership: LeadershipView;
+  readonly pendingCommits: Pick<PendingCommits, 'failures'>;
+  readonly quorum: QuorumLoader;
+  readonly ring: RingView;
+  readonly settings: () => OperationSettings;
+  readonly system: System;
+}
+
+/** Maximum number of concurrent key reads. More would starve other work here and on the peers. */
+const maxConcurrentReads = 500;
+/** A collection with millions of elements takes seconds to load, so it gets this many timeouts. */
+const loadTimeouts = 2.5;
+
+type Execute = (records: LoadedRecords) => void;
+
+export class Loader {
+  readonly #deps: LoaderDeps;
+  readonly #execute: Execute;
+
+  constructor(deps: LoaderDeps, execute: Execute) {
+    this.#deps = deps;
+    this.#execute = execute;
+  }
+
+  /** Returns the local records of a request that holds no locks, if they are all in memory. */
+  openCached(request: WriteRequest): LoadedRecords | undefined {
+    const { records: store, system } = this.#deps;
+    const batch = new Batch([request], undefined);
+    const records = new LoadedRecords(this.#deps, batch, store, system.clock.wallMs());
+    return records.openAll() ? records : undefined;
+  }
+
+  /** Loads the batch, has it executed and releases its locks. */
+  load(batch: Batch): void {
+    new BatchLoad(this.#deps, batch, this.#execute).start();
+  }
+}
+
+class BatchLoad implements LeafCheckListener, RequestWait {
+  readonly #deps: LoaderDeps;
+  readonly #batch: Batch;
+  readonly #execute: Execute;
+  #store: RecordStore;
+  /** `overlapping` is a best-effort read of enough owners to include every acknowledged write. */
+  #quorum: 'none' | 'configured' | 'overlapping' = 'none';
+  #awaitedChecks = 0;
+  /** Keys that the leaf check did not confirm, and then their records from the quorum. */
+  #unconfirmed: RecordKey[] | undefined;
+  #known: Map<string, QuorumRecord> | undefined;
+  /** The state on which the quorum read depends. A change invalidates it. */
+  #flushed: FlushTimestamps | undefined;
+  #epoch: number | undefined;
+  #commitFailures = 0;
+  #hasRenewedLease = false;
+  #isDone = false;
+
+  constructor(deps: LoaderDeps, batch: Batch, execute: Execute) {
+    this.#deps = deps;
+    this.#batch = batch;
+    this.#execute = execute;
+    this.#store = deps.records;
+  }
+
+  start(): void {
+    const { first, lease, requests } = this.#batch;
+    // Leased keys are always read, because their grantor may have writes that are still in flight.
+    let needsQuorum = lease !== undefined && lease.id !== 0;
+    for (const request of requests) {
+      request.waitsFor = this;
+      needsQuorum ||= request.access === 'modify';
+    }
+    if (first.isSingleNode) this.#loadLocal();
+    else if (first.skipsLease && !this.#deps.ring.isOwner(first.slots[0] ?? 0)) this.#loadHint();
+    else if (needsQuorum) this.#loadQuorum('configured');
+    else this.#loadLocal();
+  }
+
+  /** A fallback executes on its hint for an owner that is down (Dynamo 4.6). */
+  #loadHint(): void {
+    const { hints, records, ring } = this.#deps;
+    const { access, slots } = this.#batch.first;
+    if (access === 'modify') {
+      this.#fail(new NotCoordinator());
+      return;
+    }
+    const owners = ring.ownersOf(slots[0] ?? 0);
+    const owner = owners.find((member) => ring.isDown(member)) ?? owners[0] ?? ring.self;
+    this.#store = SingleRecordStore.forHint(records, hints, owner, ring.idBytesOf(owner));
+    this.#loadLocal();
+  }
+
+  #loadQuorum(mode: 'configured' | 'overlapping'): void {
+    const { pendingCommits, quorum, replica } = this.#deps;
+    const { lease, recordKeys } = this.#batch;
+    this.#quorum = mode;
+    this.#flushed = replica.flushed;
+    this.#epoch = replica.actors.epoch;
+    this.#commitFailures = pendingCommits.failures;
+    this.#unconfirmed = undefined;
+    this.#awaitedChecks = recordKeys.length;
+    if (recordKeys.length === 0) this.#loadLocal();
+    for (const recordKey of recordKeys)
+      quorum.check(recordKey, this.#preferredR(recordKey), lease?.grantorOf(recordKey), this);
+  }
+
+  onLeafChecked(recordKey: RecordKey, isCurrent: boolean): void {
+    // A commit that failed meanwhile has left a local write that the quorum may not have.
+    if (!isCurrent || this.#deps.pendingCommits.failures !== this.#commitFailures) {
+      this.#unconfirmed ??= [];
+      this.#unconfirmed.push(recordKey);
+    }
+    this.#awaitedChecks -= 1;
+    if (this.#awaitedChecks > 0) return;
+    if (this.#unconfirmed === undefined) this.#loadLocal();
+    else this.#loadLocalAfter(this.#readAll(this.#unconfirmed));
+  }
+
+  async #readAll(recordKeys: readonly RecordKey[]): Promise<void> {
+    for (let at = 0; at < recordKeys.length && !this.#isDone; at += maxConcurrentReads)
+      await awaitAll(recordKeys.slice(at, at + maxConcurrentReads), (key) => this.#read(key));
+  }
+
+  async #read(recordKey: RecordKey): Promise<void> {
+    const { quorum } = this.#deps;
+    const { lease, recordKeys, requests } = this.#batch;
+    if (recordKey.isElement) {
+      await quorum.repairIfCorrupt(recordKey);
+      return;
+    }
+    try {
+      const found = await quorum.read(recordKey, {
+        r: batchReadQuorum(this.#deps, this.#batch, recordKey),
+        preferredR: this.#preferredR(recordKey),
+        grantor: lease?.grantorOf(recordKey),
+        writesBack: recordKeys.length > 1,
+        isOverwrite: requests.every(({ access }) => access === 'overwrite'),
+      });
+      this.#known ??= new Map();
+      this.#known.set(recordKey.id, found);
+    } catch (error) {
+      const isOptional = requests.every(({ access }) => access !== 'modify');
+      if (!isOptional || !hasCode(error, 'unavailable')) throw error;
+    }
+  }
+
+  #preferredR(recordKey: RecordKey): number {
+    const r = batchReadQuorum(this.#deps, this.#batch, recordKey);
+    return this.#quorum === 'overlapping' ? Math.max(r, this.#overlappingR(recordKey)) : r;
+  }
+
+  #overlappingR({ db }: RecordKey): number {
+    const { n, w } = this.#deps.settings().quorum(db);
+    return overlappingR(n, w);
+  }
+
+  #loadLocalAfter(wait: MaybePromise<unknown>): void {
+    Promise.resolve(wait).then(
+      () => this.#loadLocal(),
+      (error: unknown) => this.#fail(error),
+    );
+  }
+
+  #loadLocal(): void {
+    if (this.#isDone) return;
+    const nowMs = this.#deps.system.clock.wallMs();
+    const cached = new LoadedRecords(this.#deps, this.#batch, this.#store, nowMs, this.#known);
+    if (!cached.openAll()) this.#loadFromDisk(nowMs);
+    else if (this.#tryExecute(cached)) this.#finish();
+  }
+
+  #loadFromDisk(nowMs: number): void {
+    const batch = this.#batch;
+    const store = this.#store;
+    const execute = (open: OpenStagedRecord): boolean => {
+      if (this.#isDone) return false;
+      const records = new LoadedRecords(this.#deps, batch, store, nowMs, this.#known, open);
+      records.openAll();
+      return this.#tryExecute(records);
+    };
+    runWithCallbacks(
+      () => store.load(batch.recordKeys, nowMs, execute, this.#loadOptions()),
+      // The store still has the rows locked in this callback, so the next batch must start later.
+      (isFinished) => isFinished && void Promise.resolve().then(() => this.#finish()),
+      (error) => this.#fail(error),
+    );
+  }
+
+  #loadOptions(): LoadOptions {
+    const { requests } = this.#batch;
+    const mode = combineLookupModes(requests, (request) =>
+      request instanceof TransactionRequest ? request.options.looksUp : undefined,
+    );
+    const usesSummaries = requests.every(
+      (request) => !(request instanceof TransactionRequest) || request.usesSummaries,
+    );
+    const quorumRecordOf = ({ id }: RecordKey): Record | undefined => this.#known?.get(id)?.record;
+    return { canSkipLoad: mode && canSkipLoadWithQuorum(quorumRecordOf, mode), usesSummaries };
+  }
+
+  /** Returns false if the load goes on, and true if the batch was executed or deferred. */
+  #tryExecute(records: LoadedRecords): boolean {
+    const batch = this.#batch;
+    const isInRing = !batch.first.isSingleNode;
+    if (isInRing && this.#startsFurtherStep(records)) return false;
+    this.#stopWaiting();
+    if (isInRing && this.#isInvalidated()) batch.deferAll();
+    else this.#execute(records);
+    return true;
+  }
+
+  #startsFurtherStep({ opened, nowMs }: LoadedRecords): boolean {
+    const { lease } = this.#batch;
+    // With thousands of keys, this node may have been too busy to renew the lease.
+    if (lease?.isValid() === false && !this.#hasRenewedLease) {
+      this.#hasRenewedLease = true;
+      this.#loadLocalAfter(lease.renew());
+      return true;
+    }
+    for (const staged of opened) {
+      if (this.#needsOverlappingRead(staged)) {
+        void Promise.resolve().then(() => this.#loadQuorum('overlapping'));
+        return true;
+      }
+      if (this.#quorum === 'none') continue;
+      const expired = this.#deps.expiries.waitIfAmbiguous(staged.expireAtMs, nowMs);
+      if (expired === undefined) continue;
+      this.#loadLocalAfter(expired);
+      return true;
+    }
+    return false;
+  }
+
+  #needsOverlappingRead(staged: StagedRecord): boolean {
+    const { recordKey } = staged;
+    if (this.#quorum === 'overlapping' || this.#store !== this.#deps.records) return false;
+    const hasRead = this.#quorum !== 'none';
+    if (hasRead && this.#preferredR(recordKey) >= this.#overlappingR(recordKey)) return false;
+    const isCollection = staged.holdsCollection();
+    return this.#batch.requests.some((request) =>
+      request instanceof KeyRequest
+        ? isCollection || request.mayReplaceUnseenCollection(staged)
+        : isCollection && request.access === 'overwrite',
+    );
+  }
+
+  #isInvalidated(): boolean {
+    const { leadership, replica } = this.#deps;
+    const { beganAtMs, lease } = this.#batch;
+    if (lease?.isValid() === false) return true;
+    // Another node may have coordinated this node's keys in the meantime.
+    if (leadership.lostLeadershipSince(beganAtMs)) return true;
+    // A new epoch means that corrupt rows were found, which must be restored from other owners.
+    const isOutdated = replica.flushed !== this.#flushed || replica.actors.epoch !== this.#epoch;
+    return this.#quorum !== 'none' && isOutdated;
+  }
+
+  #fail(error: unknown): void {
+    if (this.#isDone) return;
+    const isAlone = this.#batch.requests.length === 1;
+    if (isAlone && error instanceof StoreError && error.code === 'corrupt')
+      void this.#recover(error);
+    else this.#giveUp(error);
+  }
+
+  /** Repairs or replaces a corrupt row (rule: corruption is not absence). */
+  async #recover(error: StoreError): Promise<void> {
+    const { quorum, records, replica } = this.#deps;
+    const { first, recordKeys } = this.#batch;
+    if (first instanceof KeyRequest && first.replacesCorrupt && this.#store === records) {
+      this.#store = SingleRecordStore.forCorruptRow(records, replica);
+      this.#loadLocalAfter(undefined);
+      return;
+    }
+    const repairs = first.isSingleNode ? [] : recordKeys.map((key) => quorum.repairIfCorrupt(key));
+    const isRepaired = (await Promise.all(repairs)).includes(true);
+    if (isRepaired) this.#batch.deferAll();
+    if (isRepaired) this.#finish();
+    else this.#giveUp(error);
+  }
+
+  #giveUp(error: unknown): void {
+    const { first, requests } = this.#batch;
+    this.#stopWaiting();
+    if (requests.length === 1) first.fail(error);
+    else {
+      // The unreadable key may belong to just one request, so retry them separately.
+      for (const request of requests) request.runsAlone = true;
+      this.#batch.deferAll();
+    }
+    this.#finish();
+  }
+
+  expire(request: WriteRequest): RedisError | undefined {
+    const { collections } = this.#deps.replica.elements;
+    const isLoading = request.recordKeys.some((recordKey) => collections.isLoading(recordKey));
+    if (isLoading && request.isWithin(loadTimeouts)) return undefined;
+    // A stuck read must not keep the keys locked when no request needs it any more.
+    if (this.#batch.requests.every((other) => other === request || !other.isPending))
+      this.#finish();
+    return requestTimeoutError();
+  }
+
+  #stopWaiting(): void {
+    for (const request of this.#batch.requests) {
+      if (request.waitsFor === this) request.waitsFor = undefined;
+    }
+  }
+
+  #finish(): void {
+    if (this.#isDone) return;
+    this.#isDone = true;
+    this.#stopWaiting();
+    this.#batch.finish();
+  }
+}

@@ -1,0 +1,105 @@
+/** The `TransactionManager` that commands use, and the services available inside a transaction. */
+
+import type { MaybePromise } from '../../base/maybe-promise.ts';
+import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import { slotOf } from '../../model/ring/slots.ts';
+import type { KeyLocator } from '../../storage/records/record-key.ts';
+import type { Coordinator, KeysCoordinator } from '../coordinator/common/coordinator.ts';
+import type { RingCoordinatorDeps } from '../coordinator/ring-coordinator.ts';
+import { chooseFlushTimestamp } from '../coordinator/ring-flush.ts';
+import type {
+  DatabaseKey,
+  Transaction,
+  TransactionManager,
+  TransactionOptions,
+} from '../transactions/transaction.ts';
+import type { TransactionBackend } from '../transactions/transaction-backend.ts';
+import type { WritePipeline } from './pipeline.ts';
+import { TransactionRequest } from './transaction-request.ts';
+import { chooseExecutor } from './transaction-routing.ts';
+import { distinctSlots } from './write-request.ts';
+
+export interface NodeTransactionsDeps {
+  readonly locator: KeyLocator;
+  readonly ring: RingView;
+  isSingleNode(): boolean;
+}
+
+export class NodeTransactions implements TransactionManager {
+  readonly #deps: NodeTransactionsDeps;
+  readonly #pipeline: Pick<WritePipeline, 'submit'>;
+
+  constructor(deps: NodeTransactionsDeps, pipeline: Pick<WritePipeline, 'submit'>) {
+    this.#deps = deps;
+    this.#pipeline = pipeline;
+  }
+
+  run<T>(options: TransactionOptions<T>, body: (txn: Transaction) => T): MaybePromise<T> {
+    return this.#pipeline.submit(new TransactionRequest(this.#deps.locator, options, body));
+  }
+
+  nodeFor(db: number, keys: readonly Buffer[]): KeysCoordinator {
+    const { locator, ring } = this.#deps;
+    if (this.#deps.isSingleNode()) return 'here';
+    const recordKeys = keys.map((key) => locator.locate(db, key));
+    const member = chooseExecutor(this.#deps, distinctSlots(recordKeys), recordKeys, undefined);
+    if (member === undefined) return 'cross-shard';
+    return member === ring.self ? 'here' : { peer: ring.idOf(member) };
+  }
+
+  haveCommonOwner(keys: readonly DatabaseKey[]): boolean {
+    const { ring } = this.#deps;
+    const ownerLists = keys.map(({ key }) => ring.ownersOf(slotOf(key)));
+    return ring.active.some((member) => ownerLists.every((owners) => owners.includes(member)));
+  }
+
+  mayRunHere(_db: number, keys: readonly Buffer[]): boolean {
+    return keys.every((key) => this.#deps.ring.isOwner(slotOf(key)));
+  }
+}
+
+type BackendDeps = Pick<RingCoordinatorDeps, 'locator' | 'replica' | 'settings' | 'system'>;
+
+export function createSingleNodeBackend(
+  deps: BackendDeps,
+  outside: Coordinator,
+): TransactionBackend {
+  const { locator, replica, settings, system } = deps;
+  return {
+    outside,
+    locator,
+    limits: () => settings().limits,
+    issueFlushTimestamp: () => replica.dotSource.clock.tick(system.clock.wallMs()),
+  };
+}
+
+export function createRingBackend(
+  deps: RingCoordinatorDeps,
+  outside: Coordinator,
+): TransactionBackend {
+  const { leadership, locator, replica, ring, settings, system } = deps;
+  return {
+    outside,
+    locator,
+    limits: () => settings().limits,
+    // The timestamp must be above every member's, and above any write that was read.
+    issueFlushTimestamp: (txn, dbs, read) => {
+      const newest = txn.once(() => chooseFlushTimestamp(deps, dbs));
+      const { clock } = replica.dotSource;
+      for (const { vv } of read) replica.peerTimestamps.observe(vv);
+      clock.advanceTo(Math.max(newest, deps.newestTimestamp()));
+      return clock.tick(system.clock.wallMs());
+    },
+    heartbeat: (steps) => leadership.heartbeat(steps),
+    withoutTrimmedActors: (key, context) => replica.prunedActors.stripFromContext(key, context),
+    owners: {
+      ownActor: () => replica.actors.epoch,
+      areAllUp: ({ slot }) => !ring.ownersOf(slot).some((owner) => ring.isDown(owner)),
+      quorumsOverlap: ({ db, slot }) => {
+        const { r, w } = settings().quorum(db);
+        return r + w > ring.ownersOf(slot).length;
+      },
+      reconcile: (recordKey) => replica.elements.markInconsistent(recordKey),
+    },
+  };
+}

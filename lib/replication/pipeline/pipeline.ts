@@ -1,0 +1,151 @@
+/**
+ * The write pipeline. Every write, and every read that needs a transaction, passes through these
+ * stages in order, on a single node and in a ring:
+ *
+ *   admit -> route -> lock -> load -> execute -> commit -> reply
+ *
+ * A request that is routed to another node continues there at the lock stage, and its result
+ * re-enters here at the reply stage. A request skips the stages that have nothing to do for it.
+ *
+ * Each stage calls the next one directly, at once or when its wait is over, so a request needs no
+ * promise other than its result.
+ */
+
+import type { MaybePromise } from '../../base/maybe-promise.ts';
+import type { OperationCounts } from '../coordinator/common/operation-counts.ts';
+import type { Throttle } from '../coordinator/common/throttle.ts';
+import type { TimeoutQueue } from '../coordinator/common/timeout-queue.ts';
+import type { Batch } from './batch.ts';
+import type { Commit, ExecutedTransaction } from './commit.ts';
+import type { ExecutorDeps } from './executor.ts';
+import { Executor } from './executor.ts';
+import type { LoadedRecords } from './loaded-records.ts';
+import type { LoaderDeps } from './loader.ts';
+import { Loader } from './loader.ts';
+import type { LockerDeps } from './locker.ts';
+import { Locker } from './locker.ts';
+import type { RouterDeps } from './router.ts';
+import { noCommonOwnerUp, Router } from './router.ts';
+import type { RequestListener, WriteRequest } from './write-request.ts';
+
+export interface PipelineDeps extends RouterDeps, LockerDeps, LoaderDeps, ExecutorDeps {
+  readonly counts: OperationCounts;
+  readonly deadline: TimeoutQueue;
+  readonly throttle: Throttle;
+  readonly commits: { readonly singleNode: Commit; readonly ring: Commit };
+  isSingleNode(): boolean;
+}
+
+export class WritePipeline implements RequestListener {
+  readonly #deps: PipelineDeps;
+  readonly #router: Router;
+  readonly #locker: Locker;
+  readonly #loader: Loader;
+  readonly #executor: Executor;
+
+  constructor(deps: PipelineDeps) {
+    this.#deps = deps;
+    const lock = (request: WriteRequest): void => this.#lock(request);
+    this.#router = new Router(deps, lock);
+    this.#locker = new Locker(deps, (batch) => this.#load(batch));
+    this.#loader = new Loader(deps, (records) => this.#execute(records));
+    this.#executor = new Executor(deps, (executed) => this.#commit(executed), lock);
+  }
+
+  /** Returns the request's result once its writes are committed. */
+  submit<T>(request: WriteRequest<T>): MaybePromise<T> {
+    request.enter(this, this.#deps.isSingleNode());
+    this.#admit(request);
+    if (request.isPending && !request.hasExecuted) request.retainBuffers();
+    return request.result.unwrapped;
+  }
+
+  /** Counts a client's request and, in a ring, waits until there is capacity for it. */
+  #admit(request: WriteRequest): void {
+    const { counts, system, throttle } = this.#deps;
+    if (request.isRouted) counts.countRequest(request.isReadOnly);
+    if (request.isSingleNode) {
+      this.#lock(request);
+      return;
+    }
+    request.arrivedAtMs = system.clock.monotonicMs();
+    if (request.origin !== 'client' || throttle.tryAcquire()) {
+      this.#route(request, request.arrivedAtMs);
+      return;
+    }
+    throttle.enqueue(request.slots[0] ?? 0, () => this.#route(request, system.clock.monotonicMs()));
+  }
+
+  /** Starts the timeout, and forwards the request unless this node is to execute it. */
+  #route(request: WriteRequest, nowMs: number): void {
+    request.startDeadline(this.#deps, nowMs);
+    if (request.isRouted) this.#router.route(request);
+    else this.#lock(request);
+  }
+
+  /** Gets exclusive access to the keys. Requests that wait for the same lock form a batch. */
+  #lock(request: WriteRequest): void {
+    if (!this.#locker.isUncontended(request) || !this.#executeUnlocked(request))
+      this.#locker.lock(request);
+  }
+
+  /** Nothing can interleave with a request that executes at once, so it needs no lock. */
+  #executeUnlocked(request: WriteRequest): boolean {
+    if (this.#executor.tryOverwrite(request, undefined)) return true;
+    const records = request.isSingleNode ? this.#loader.openCached(request) : undefined;
+    if (records === undefined) return false;
+    this.#execute(records);
+    return records.batch.deferred === undefined;
+  }
+
+  /** Brings the batch's records into memory, at least as current as on a read quorum. */
+  #load(batch: Batch): void {
+    this.#loader.load(batch);
+  }
+
+  /** Runs the batch's requests in order, each on the result of the previous one. */
+  #execute(records: LoadedRecords): void {
+    this.#executor.execute(records);
+  }
+
+  /** Stores and replicates a transaction. The locks are released without waiting for it. */
+  #commit(executed: ExecutedTransaction): void {
+    const { commits } = this.#deps;
+    (executed.request.isSingleNode ? commits.singleNode : commits.ring).commit(executed);
+  }
+
+  /** The reply stage for a request that has succeeded. */
+  reply<T>(request: WriteRequest<T>, value: T): void {
+    this.#release(request);
+    if (request.result.isExpected) request.result.confirm();
+    else request.result.resolve(value);
+  }
+
+  /** The reply stage for a failed attempt. The request is routed again if that is safe. */
+  replyWithError(request: WriteRequest, error: unknown): void {
+    const { counts } = this.#deps;
+    const isRouted = request.isRouted && !request.isSingleNode;
+    if (isRouted && this.#router.retry(request, error)) return;
+    this.#release(request);
+    const failure = request.earlierUncertainty ?? error;
+    if (failure === noCommonOwnerUp && request.otherwise !== undefined) {
+      // The fallback submits requests of its own, which are counted instead.
+      counts.countRequest(request.isReadOnly, -1);
+      request.result.resolveWith(request.otherwise);
+      return;
+    }
+    if (isRouted) counts.countFailure(request.isReadOnly, failure);
+    request.result.reject(failure);
+  }
+
+  /** Returns the resources that the admit and route stages acquired. */
+  #release(request: WriteRequest): void {
+    request.finish();
+    if (request.isSingleNode || !request.isRouted) return;
+    const { longWaits, system, throttle } = this.#deps;
+    const nowMs = system.clock.monotonicMs();
+    this.#router.end(request);
+    for (const slot of request.slots) longWaits.record('quorum', slot, request.sinceMs, nowMs);
+    if (request.origin === 'client') throttle.release(nowMs - request.sinceMs);
+  }
+}

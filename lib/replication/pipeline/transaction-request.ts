@@ -1,0 +1,119 @@
+/**
+ * A transaction whose body is code: a collection command, an EXEC or a script. It may discover that
+ * it needs more data, and is then run again.
+ */
+
+import { assert } from '../../base/assert.ts';
+import { RedisError } from '../../base/errors.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
+import type { KeyLocator, RecordKey } from '../../storage/records/record-key.ts';
+import { distinctKeys } from '../../storage/records/record-key.ts';
+import { StepCache } from '../transactions/step-cache.ts';
+import type { PopRecipient, Transaction, TransactionOptions } from '../transactions/transaction.ts';
+import type { TransactionAttempt } from '../transactions/transaction-attempt.ts';
+import type { RequestOrigin } from './write-request.ts';
+import { WriteRequest } from './write-request.ts';
+
+/** Maximum number of keys in one transaction. */
+const maxKeys = 1_000_000;
+/** With summaries each element lookup can cost a rerun. After this many, load the collections. */
+const maxSummaryReruns = 8;
+
+export class TransactionRequest<T = unknown> extends WriteRequest<T> {
+  readonly options: TransactionOptions<T>;
+  readonly steps: StepCache = new StepCache();
+  /** Whether summaries may stand in for evicted collections. Cleared once they are not enough. */
+  usesSummaries = true;
+  reruns = 0;
+  readonly #body: (txn: Transaction) => T;
+
+  constructor(locator: KeyLocator, options: TransactionOptions<T>, body: (txn: Transaction) => T) {
+    super(
+      originOf(options),
+      options.traits?.overwrites === true ? 'overwrite' : 'modify',
+      distinctKeys(options.keys.map(({ db, key }) => locator.locate(db, key))),
+    );
+    this.options = options;
+    this.#body = body;
+  }
+
+  get r(): number | undefined {
+    return this.options.r;
+  }
+
+  get w(): number | undefined {
+    return this.options.w;
+  }
+
+  get isReadOnly(): boolean {
+    return this.options.isReadOnly === true;
+  }
+
+  get isForwardable(): boolean {
+    return this.options.remote !== undefined;
+  }
+
+  get declaresAllKeys(): boolean {
+    return this.options.traits?.declaresAllKeys === true;
+  }
+
+  get editsString(): boolean {
+    return this.options.traits?.editsString === true;
+  }
+
+  get valueBytes(): number {
+    return 0;
+  }
+
+  override get isExtensible(): boolean {
+    return !this.editsString && this.access === 'modify';
+  }
+
+  override get otherwise(): (() => MaybePromise<T>) | undefined {
+    return this.options.otherwise;
+  }
+
+  override get recipient(): PopRecipient | undefined {
+    return this.options.recipient;
+  }
+
+  ignoresValue(recordKey: RecordKey): boolean {
+    return this.access === 'overwrite' || this.options.ignoresValue?.(recordKey) === true;
+  }
+
+  execute(txn: TransactionAttempt): T {
+    return this.#body(txn);
+  }
+
+  /** The body's buffers are the caller's concern; see `TransactionManager.run`. */
+  retainBuffers(): void {}
+
+  decodeResult(bytes: Buffer): T {
+    const { remote } = this.options;
+    assert(remote !== undefined, 'a forwarded transaction must have a remote form');
+    return remote.decode(bytes, this.sinceMs);
+  }
+
+  /**
+   * Adds the data that `attempt` was missing. `mayLoad` is false for keys that are not available on
+   * this node. Throws if the transaction exceeds a limit.
+   */
+  prepareRerun(attempt: TransactionAttempt, mayLoad: (recordKey: RecordKey) => boolean): void {
+    const { missing, stagedRecords, needsFullCollections } = attempt.view;
+    if (missing.length > 0) this.steps.recordMiss(attempt.lastValidStep, attempt.lastValidCommand);
+    // Loading may evict keys that were cached, so from the second rerun on, load those as well.
+    const cached = this.reruns > 0 ? stagedRecords.map(({ recordKey }) => recordKey) : [];
+    this.reruns += 1;
+    if (needsFullCollections || this.reruns > maxSummaryReruns) this.usesSummaries = false;
+    // Only the first missing key is certainly needed. The others were found speculatively.
+    const added = [...missing, ...cached].filter((key) => key === missing[0] || mayLoad(key));
+    this.recordKeys = distinctKeys([...this.recordKeys, ...added]);
+    if (this.recordKeys.length > maxKeys)
+      throw new RedisError(`ERR a transaction or script may use at most ${maxKeys} keys`);
+  }
+}
+
+function originOf({ recipient }: Pick<TransactionOptions, 'recipient'>): RequestOrigin {
+  if (recipient === undefined) return 'internal';
+  return recipient.isRemote === true ? 'peer' : 'client';
+}

@@ -1,0 +1,61 @@
+/**
+ * Chooses the node on which a transaction runs. If all keys have the same coordinator, it runs there
+ * and needs no lease. Otherwise it runs on a node that owns all the keys and leases them.
+ */
+
+import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import { slotOf } from '../../model/ring/slots.ts';
+import type { KeyLocator, RecordKey } from '../../storage/records/record-key.ts';
+import { ownerRoutes } from '../coordinator/common/routes.ts';
+import { commonKeyPrefix } from './common-key-prefix.ts';
+
+interface RoutingDeps {
+  readonly locator: KeyLocator;
+  readonly ring: RingView;
+}
+
+/**
+ * Returns undefined if no reachable member owns all the slots. The coordinator of `target` is
+ * preferred, so that it need not fetch that key from its peers afterwards.
+ */
+export function chooseExecutor(
+  deps: RoutingDeps,
+  slots: readonly number[],
+  recordKeys: readonly RecordKey[],
+  target: Buffer | undefined,
+): number | undefined {
+  return (
+    commonCoordinator(deps, slots) ??
+    commonOwner(deps, slots, target ?? commonKeyPrefix(recordKeys.map(({ key }) => key)))
+  );
+}
+
+function commonCoordinator(deps: RoutingDeps, slots: readonly number[]): number | undefined {
+  let shared: number | undefined;
+  for (const slot of slots) {
+    const first = deps.ring.coordinatorOf(slot) ?? ownerRoutes(deps, { slot })[0];
+    if (first === undefined || (shared !== undefined && first !== shared)) return undefined;
+    shared = first;
+  }
+  return shared;
+}
+
+/**
+ * Prefers the coordinator of the keys' common prefix. Transactions on the keys of one queue then run
+ * on one node instead of competing for leases. A member that has stepped down is the last choice.
+ */
+function commonOwner(
+  deps: RoutingDeps,
+  slots: readonly number[],
+  prefix: Buffer,
+): number | undefined {
+  const { ring } = deps;
+  const able = [ring.self, ...ring.others.filter((member) => ring.acceptsWrites(member))].filter(
+    (member) => slots.every((slot) => ring.ownersOf(slot).includes(member)),
+  );
+  const acting = able.filter((member) => ring.isCoordinating(member));
+  const owners = acting.length > 0 ? acting : able;
+  if (prefix.length === 0) return owners[0];
+  const preferred = ownerRoutes(deps, { slot: slotOf(prefix) })[0];
+  return owners.find((member) => member === preferred) ?? owners[0];
+}

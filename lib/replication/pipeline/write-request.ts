@@ -1,0 +1,212 @@
+/** A request in the write pipeline, with the state that the stages share. */
+
+import { RedisError } from '../../base/errors.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
+import { Deferred } from '../../base/maybe-promise.ts';
+import type { System, Timer } from '../../base/runtime/interfaces.ts';
+import type { RecordKey } from '../../storage/records/record-key.ts';
+import { timeoutForSize } from '../coordinator/common/deadlines.ts';
+import type { OperationSettings } from '../coordinator/common/deps.ts';
+import type { TimeoutListener, TimeoutQueue } from '../coordinator/common/timeout-queue.ts';
+import type { PopRecipient } from '../transactions/transaction.ts';
+import type { TransactionAttempt } from '../transactions/transaction-attempt.ts';
+
+/**
+ * Who submitted a request, which determines the stages that precede its lock.
+ *
+ *   client     admitted and routed
+ *   nested     only routed: it is part of a command that was admitted already
+ *   peer       neither: its sender did both
+ *   internal   neither: this node's own work on keys that it owns
+ */
+export type RequestOrigin = 'client' | 'nested' | 'peer' | 'internal';
+
+/**
+ * How a request depends on the current value of its keys.
+ *
+ *   modify     it needs the value from a read quorum
+ *   overwrite  it replaces any value, as a plain SET does, so repeating it is harmless
+ *   context    it replaces the siblings that its causal context covers
+ */
+export type Access = 'modify' | 'overwrite' | 'context';
+
+/** The reply stage. */
+export interface RequestListener {
+  reply<T>(request: WriteRequest<T>, value: T): void;
+  replyWithError(request: WriteRequest, error: unknown): void;
+}
+
+/** What a request is waiting for, if that affects how it times out. */
+export interface RequestWait {
+  /** Called at the deadline. Returns the error to report, or undefined to keep waiting. */
+  expire(request: WriteRequest): RedisError | undefined;
+}
+
+export interface DeadlineDeps {
+  readonly deadline: TimeoutQueue;
+  readonly settings: () => OperationSettings;
+  readonly system: System;
+}
+
+const noSlots: readonly number[] = [];
+
+export abstract class WriteRequest<T = unknown> implements TimeoutListener {
+  readonly result: Deferred<T> = new Deferred<T>();
+  readonly origin: RequestOrigin;
+  readonly access: Access;
+  /** The keys to lock and load. An attempt that needs further keys adds them. */
+  recordKeys: readonly RecordKey[];
+  /** The distinct slots of the declared keys. Empty on a single node. */
+  slots: readonly number[] = noSlots;
+  /** True if the ring had one member when the request arrived. */
+  isSingleNode = false;
+  isPending = true;
+  hasExecuted = false;
+  /** Set after a shared load has failed, so that the request is retried on its own. */
+  runsAlone = false;
+  /**
+   * True if the request executes without a lease from its key's coordinator, because that node is
+   * down or has refused it. It may then conflict with concurrent writes.
+   */
+  skipsLease = false;
+  /** The position in this node's arrival order; see `RerouteQueue`. */
+  sequence = 0;
+  /** The member to which the current attempt was routed. */
+  member: number | undefined;
+  /** Created when the first attempt fails. */
+  retries: RetryState | undefined;
+  waitsFor: RequestWait | undefined;
+  /** The times of arrival, admission and expiry on the monotonic clock. Unused on a single node. */
+  arrivedAtMs = 0;
+  sinceMs = 0;
+  deadlineMs = 0;
+  #listener: RequestListener | undefined;
+  #deps: DeadlineDeps | undefined;
+  #timer: Timer | undefined;
+
+  constructor(origin: RequestOrigin, access: Access, recordKeys: readonly RecordKey[]) {
+    this.origin = origin;
+    this.access = access;
+    this.recordKeys = recordKeys;
+  }
+
+  /** The quorums, if they differ from the database's defaults. */
+  abstract get r(): number | undefined;
+  abstract get w(): number | undefined;
+  abstract get isReadOnly(): boolean;
+  abstract get isForwardable(): boolean;
+  /** See `TransactionTraits`. */
+  abstract get declaresAllKeys(): boolean;
+  abstract get editsString(): boolean;
+  /** The size of the value to be written, if it is known. Large values get more time. */
+  abstract get valueBytes(): number;
+
+  /** Runs the request. It may be called again, and must affect nothing but `txn`. */
+  abstract execute(txn: TransactionAttempt): T;
+  /** True if the request does not depend on the key's current value (sloppy-quorum.ts). */
+  abstract ignoresValue(recordKey: RecordKey): boolean;
+  /** Copies any borrowed buffers, because the request outlives the call that submitted it. */
+  abstract retainBuffers(): void;
+  /** Decodes the result from the node that executed the request. */
+  abstract decodeResult(bytes: Buffer): T;
+
+  /** Produces the result if no node can execute the request. */
+  get otherwise(): (() => MaybePromise<T>) | undefined {
+    return undefined;
+  }
+
+  get recipient(): PopRecipient | undefined {
+    return undefined;
+  }
+
+  /** True if the request gets more time while it makes progress. A write to one string does not. */
+  get isExtensible(): boolean {
+    return false;
+  }
+
+  get isRouted(): boolean {
+    return this.origin === 'client' || this.origin === 'nested';
+  }
+
+  /** The error of an earlier attempt that may have been applied. It overrides later refusals. */
+  get earlierUncertainty(): RedisError | undefined {
+    return this.retries?.uncertainty;
+  }
+
+  enter(listener: RequestListener, isSingleNode: boolean): void {
+    this.#listener = listener;
+    this.isSingleNode = isSingleNode;
+    if (!isSingleNode) this.slots = distinctSlots(this.recordKeys);
+  }
+
+  succeed(value: T): void {
+    if (this.isPending) this.#listener?.reply(this, value);
+  }
+
+  /** Ends the current attempt. The request stays pending if it is routed again. */
+  fail(error: unknown): void {
+    this.waitsFor = undefined;
+    if (this.isPending) this.#listener?.replyWithError(this, error);
+  }
+
+  finish(): void {
+    this.isPending = false;
+    this.#timer?.cancel();
+  }
+
+  /** Keeps `deadlineMs` if the submitter has set it. */
+  startDeadline(deps: DeadlineDeps, nowMs: number): void {
+    this.#deps = deps;
+    this.sinceMs = nowMs;
+    this.deadlineMs ||= nowMs + timeoutForSize(deps, this.valueBytes);
+    this.#timer = deps.deadline.add(this, nowMs);
+  }
+
+  /** Leaves the request at least one more timeout, plus `extraMs`. */
+  extendDeadline(extraMs = 0): void {
+    if (this.#deps === undefined) return;
+    const { settings, system } = this.#deps;
+    const deadlineMs = system.clock.monotonicMs() + settings().timeoutMs + extraMs;
+    this.deadlineMs = Math.max(this.deadlineMs, deadlineMs);
+  }
+
+  /** True if the request was admitted less than this many timeouts ago. */
+  isWithin(timeouts: number): boolean {
+    if (this.#deps === undefined) return true;
+    const { settings, system } = this.#deps;
+    return system.clock.monotonicMs() - this.sinceMs < timeouts * settings().timeoutMs;
+  }
+
+  /** Requests share one timer. Only those that outlive the usual timeout get their own. */
+  onTimeout(): void {
+    if (this.#deps === undefined) return;
+    const { clock, timers } = this.#deps.system;
+    if (clock.monotonicMs() >= this.deadlineMs) {
+      const error =
+        this.waitsFor === undefined ? requestTimeoutError() : this.waitsFor.expire(this);
+      if (error === undefined) this.extendDeadline();
+      else this.fail(error);
+    }
+    if (!this.isPending) return;
+    const leftMs = Math.max(1, this.deadlineMs - clock.monotonicMs());
+    this.#timer = timers.after(leftMs, () => this.onTimeout());
+  }
+}
+
+export interface RetryState {
+  reroutes: number;
+  /** Members that could not execute the request, and are not tried again. */
+  readonly excluded: number[];
+  uncertainty: RedisError | undefined;
+  lastError: unknown;
+}
+
+export function distinctSlots(recordKeys: readonly RecordKey[]): readonly number[] {
+  const only = recordKeys.length === 1 ? recordKeys[0] : undefined;
+  return only === undefined ? [...new Set(recordKeys.map(({ slot }) => slot))] : [only.slot];
+}
+
+/** The error for a request that timed out before it wrote anything. */
+export function requestTimeoutError(): RedisError {
+  return new RedisError('CLUSTERDOWN timed out locking or reading the keys; nothing was written');
+}
