@@ -2,6 +2,7 @@
 import { expect } from 'chai';
 import { pubsubKinds } from '../../lib/cluster/pubsub/peer-kinds.ts';
 import { coordinatorKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
+import { pipelineKinds } from '../../lib/replication/pipeline/peer-kinds.ts';
 import { SimRing } from './sim-ring.ts';
 
 /** Ways to change a key at `owner` so that the invalidation never reaches the client on node 0. */
@@ -89,7 +90,7 @@ describe('client-side caching in a ring', () => {
     const key = await keyOf(ring, 1);
     ring.droppedKinds
       .add(coordinatorKinds.replicate)
-      .add(coordinatorKinds.replicateAll)
+      .add(pipelineKinds.commit)
       .add(coordinatorKinds.hint);
     expect(await ring.run(1, 'SET', key, 'new')).to.match(/^-UNCERTAIN/);
     ring.droppedKinds.clear();

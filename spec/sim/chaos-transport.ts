@@ -5,7 +5,7 @@
  * carry clock readings) are never duplicated: nodes send them at most once, and TCP preserves that.
  */
 
-import { Deferred } from '../../lib/base/maybe-promise.ts';
+import { Deferred, noop, runWithCallbacks } from '../../lib/base/maybe-promise.ts';
 import type { Timers } from '../../lib/base/runtime/interfaces.ts';
 import { membershipKinds } from '../../lib/cluster/membership/peer-kinds.ts';
 import {
@@ -17,6 +17,8 @@ import {
   type Transport,
 } from '../../lib/cluster/transport/transport.ts';
 import { coordinatorKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
+import { commitStatus } from '../../lib/replication/pipeline/commit-messages.ts';
+import { decodeForwardedRequests } from '../../lib/replication/pipeline/forward-messages.ts';
 import { pipelineKinds } from '../../lib/replication/pipeline/peer-kinds.ts';
 import type { SeededRandom } from './seeded-random.ts';
 
@@ -41,6 +43,8 @@ export interface ChaosOptions {
 /** Maximum time until a dropped request fails, as a real link would time out. */
 const lossDetectionMs = 5000;
 const withheldMs = 200;
+/** Enough of a value to tell it from the others in a plan. */
+const valuePrefixBytes = 64;
 
 export const noChaos: MessageFaultRates = {
   lose: 0,
@@ -58,8 +62,8 @@ export class ChaosTransport implements Transport {
   readonly #timers: Timers;
   readonly #random: SeededRandom;
   readonly #options: ChaosOptions;
-  /** Bodies of forwarded writes, used to detect retries. */
-  readonly #forwarded = new WeakSet<Buffer>();
+  /** The last SET forwarded for each key. Plans use unique values, so a repeat is a retry. */
+  readonly #lastForwarded = new Map<string, string>();
   /** Pending replies that have been delayed or dropped. */
   readonly #pendingReplies = new Set<Deferred<Buffer>>();
 
@@ -91,7 +95,14 @@ export class ChaosTransport implements Transport {
   handle(kind: number, handler: PeerRequestHandler): void {
     this.#inner.handle(kind, (request) => {
       try {
-        return handler(request);
+        const response = handler(request);
+        if (kind === pipelineKinds.commit)
+          runWithCallbacks(
+            () => response,
+            (statuses) => this.#markCommitStatuses(statuses),
+            noop,
+          );
+        return response;
       } catch (error) {
         if (/STALE/.test(String(error))) this.#options.mark('request with a stale layout refused');
         throw error;
@@ -213,11 +224,22 @@ export class ChaosTransport implements Transport {
   }
 
   #markCoverage(kind: number, body: Buffer): void {
-    if (kind === coordinatorKinds.forwardCommands) this.#options.mark('transaction forwarded');
     if (kind === coordinatorKinds.elements) this.#options.mark('elements asked for');
-    if (kind !== coordinatorKinds.forward) return;
-    if (this.#forwarded.has(body)) this.#options.mark('forwarded write retried');
-    this.#forwarded.add(body);
+    if (kind !== pipelineKinds.forward) return;
+    for (const request of decodeForwardedRequests(body)) {
+      if ('commands' in request) this.#options.mark('transaction forwarded');
+      else if (request.write.op === 'update' && request.write.update.kind === 'set') {
+        const { id } = request.recordKey;
+        const value = request.write.update.bytes.toString('latin1', 0, valuePrefixBytes);
+        if (this.#lastForwarded.get(id) === value) this.#options.mark('forwarded write retried');
+        this.#lastForwarded.set(id, value);
+      }
+    }
+  }
+
+  #markCommitStatuses(statuses: Buffer): void {
+    if (statuses.includes(commitStatus.staleLayout))
+      this.#options.mark('commit with a stale layout refused');
   }
 
   #expire(reply: Deferred<Buffer>, timeoutMs: number): void {

@@ -197,7 +197,7 @@ export const collectionMutants: readonly Mutant[] = [
     only: 'overwrites',
     edits: [
       {
-        file: 'lib/replication/transactions/quorum-loader.ts',
+        file: 'lib/replication/pipeline/quorum-loader.ts',
         find: 'if (this.#isBehind(recordKey, record))',
         replace: 'if (this.#isBehind(recordKey, record) && r < 0)',
       },

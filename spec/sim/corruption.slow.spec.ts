@@ -2,6 +2,7 @@
 import { expect } from 'chai';
 import { antiEntropyKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
 import { coordinatorKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
+import { pipelineKinds } from '../../lib/replication/pipeline/peer-kinds.ts';
 import { corruptRow, lastRowOf, restartNode, runCommands } from './corruption.ts';
 import { SimRing } from './sim-ring.ts';
 
@@ -98,7 +99,7 @@ describe('a corrupt row on the coordinator', () => {
 });
 
 describe('a write that one owner missed and another holds in a corrupt row', () => {
-  const replicationKinds = [coordinatorKinds.replicate, coordinatorKinds.replicateAll];
+  const replicationKinds = [coordinatorKinds.replicate, pipelineKinds.commit];
 
   /**
    * Corrupts the key's last row and returns the replies to `lines`. `missed`, `bad` and `down` are
@@ -175,7 +176,7 @@ describe('a corrupt element of a cached collection whose only valid replica is d
     await runCommands(ring, 0, ['HSET victim a 1 b 2']);
     await stop(stale);
     await runCommands(ring, bad, [missed]);
-    const replicationKinds = [coordinatorKinds.replicate, coordinatorKinds.replicateAll];
+    const replicationKinds = [coordinatorKinds.replicate, pipelineKinds.commit];
     for (const kind of [...Object.values(antiEntropyKinds), ...replicationKinds])
       ring.droppedKinds.add(kind);
     for (const node of [bad, healthy]) await stop(node);

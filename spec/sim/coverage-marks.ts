@@ -23,6 +23,7 @@ export const requiredCoverageMarks: readonly string[] = [
   'a ring of one grew',
   'acknowledged under two layouts',
   'request with a stale layout refused',
+  'commit with a stale layout refused',
   'network partition during a layout change',
   'change refused',
   'a ballot in several rounds',

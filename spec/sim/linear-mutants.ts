@@ -12,8 +12,9 @@ export const linearMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/commands/transactions/atomic-handler.ts',
-        find: "if (node === 'cross-shard') return crossShard(call, copyArguments(args));",
-        replace: 'if (node !== undefined) return crossShard(call, copyArguments(args));',
+        find: 'const keys = keysOf(args);',
+        replace:
+          'const keys = keysOf(args);\nif (keys.length > 1 && !isForwardable) return crossShard(call, copyArguments(args));',
       },
     ],
   },
@@ -23,10 +24,9 @@ export const linearMutants: readonly Mutant[] = [
     only: 'transfers',
     edits: [
       {
-        file: 'lib/replication/transactions/ring-transaction-manager.ts',
-        find: '    const { lease, release } = await this.#take(recordKeys, request);\n',
-        replace:
-          '    const { lease, release } = await this.#take(recordKeys, request);\n    lease.release();\n',
+        file: 'lib/replication/pipeline/lease-scheduler.ts',
+        find: 'batch.inFlight = cohort;',
+        replace: 'batch.inFlight = cohort; batch.lease.release();',
       },
     ],
   },
@@ -36,9 +36,10 @@ export const linearMutants: readonly Mutant[] = [
     only: 'linear-healthy',
     edits: [
       {
-        file: 'lib/replication/coordinator/common/routes.ts',
-        find: 'return ring.coordinatorOf(slot) === ring.self;',
-        replace: 'return ring.isOwner(slot);',
+        file: 'lib/replication/pipeline/router.ts',
+        find: 'request.skipsLease = coordinator === undefined;',
+        replace:
+          "request.skipsLease = true;\nif (request.access === 'overwrite' && ring.isOwner(recordKey.slot)) return ring.self;\nrequest.skipsLease = coordinator === undefined;",
       },
     ],
   },

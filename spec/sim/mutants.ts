@@ -6,6 +6,7 @@
 import { collectionMutants } from './collection-mutants.ts';
 import { linearMutants } from './linear-mutants.ts';
 import type { Mutant } from './mutant-types.ts';
+import { pipelineMutants } from './pipeline-mutants.ts';
 import { transactionMutants } from './transaction-mutants.ts';
 
 export const mutantRuns = 1000;
@@ -149,9 +150,9 @@ export const mutants: readonly Mutant[] = [
     why: 'a DYN.PUT is retried at the next coordinator when the first stops responding',
     edits: [
       {
-        file: 'lib/replication/coordinator/ring-coordinator.ts',
-        find: '      isRetryable: false,',
-        replace: '      isRetryable: true,',
+        file: 'lib/replication/pipeline/router.ts',
+        find: "if (request.access === 'overwrite') retries",
+        replace: "if (request.access !== 'modify') retries",
       },
     ],
   },
@@ -461,4 +462,5 @@ export const mutants: readonly Mutant[] = [
   ...collectionMutants,
   ...transactionMutants,
   ...linearMutants,
+  ...pipelineMutants,
 ];

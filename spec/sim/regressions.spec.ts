@@ -5,7 +5,7 @@
 import { expect } from 'chai';
 import { MemberAddresses } from '../../lib/cluster/membership/addresses.ts';
 import { antiEntropyKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
-import { WriteCoordinator } from '../../lib/replication/coordinator/writes/write-coordinator.ts';
+import { DirectCommit } from '../../lib/replication/pipeline/direct-commit.ts';
 import { transactionKinds } from '../../lib/replication/transactions/peer-kinds.ts';
 import { SimRing } from './sim-ring.ts';
 
@@ -151,19 +151,20 @@ describe('FLUSHALL at a node whose disk stalls', () => {
 });
 
 describe('a write in a ring with fewer members than W', () => {
-  const { overwrite } = WriteCoordinator.prototype;
+  const { commit } = DirectCommit.prototype;
   afterEach(() => {
-    WriteCoordinator.prototype.overwrite = overwrite;
+    DirectCommit.prototype.commit = commit;
   });
 
-  it('carries the configured W, in case the ring grows while it is in flight', async () => {
+  it('is forwarded with the configured W, in case the ring grows while it is in flight', async () => {
     const ring = await new SimRing(1, { nodes: 2, quorum: [3, 1, 3] }).bootstrap();
-    const requested: number[] = [];
-    WriteCoordinator.prototype.overwrite = function (place, value, w) {
-      requested.push(w);
-      return overwrite.call(this, place, value, w);
+    const [, other = 0] = await ownersOf(ring, 'key');
+    const requested: (number | undefined)[] = [];
+    DirectCommit.prototype.commit = function (executed) {
+      requested.push(executed.request.w);
+      commit.call(this, executed);
     };
-    expect(await ring.run(0, 'SET', 'key', 1)).to.equal('+OK');
+    expect(await ring.run(other, 'SET', 'key', 1)).to.equal('+OK');
     expect(requested).to.deep.equal([3]);
   });
 });

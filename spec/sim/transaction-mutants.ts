@@ -33,9 +33,9 @@ export const transactionMutants: readonly Mutant[] = [
     only: 'linear-healthy',
     edits: [
       {
-        file: 'lib/replication/transactions/ring-transaction-manager.ts',
-        find: '    } finally {\n      release();\n    }',
-        replace: '    } finally {\n    }',
+        file: 'lib/replication/pipeline/lease-scheduler.ts',
+        find: 'lease?.release();',
+        replace: '',
       },
     ],
   },
@@ -45,10 +45,10 @@ export const transactionMutants: readonly Mutant[] = [
     only: 'transfers',
     edits: [
       {
-        file: 'lib/replication/transactions/transaction-runner.ts',
-        find: ' this.#backend.keepSpeculative(view);\n',
+        file: 'lib/replication/pipeline/executor.ts',
+        find: 'records.keepSpeculative(txn.view);',
         replace:
-          ' {\n      const changed = view.changed.filter(({ recordKey }) => !view.missing.includes(recordKey));\n      this.#backend.commit({ ...readOnly, changed, stagedRecords: changed });\n      }\n',
+          'const changed = txn.view.changed.filter(({ recordKey }) => !txn.view.missing.includes(recordKey));\nrecords.store.write(records.store.stage(changed, false), { resolve() {}, reject() {} });',
       },
     ],
   },

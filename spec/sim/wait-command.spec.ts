@@ -3,6 +3,7 @@ import { expect } from 'chai';
 import { maxWrittenKeys } from '../../lib/commands/session/written-keys.ts';
 import { antiEntropyKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
 import { coordinatorKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
+import { pipelineKinds } from '../../lib/replication/pipeline/peer-kinds.ts';
 import { SimRing } from './sim-ring.ts';
 
 type Request = readonly [string, ...(string | number)[]];
@@ -131,7 +132,7 @@ describe('WAIT after writing more keys than a connection tracks', () => {
     for (const owner of owners) await ring.time.run(ring.stop(owner));
     await ring.time.advance(5000);
     expect(await run(['SET', 'last', 1])).to.equal('+OK');
-    ring.droppedKinds.add(coordinatorKinds.replicate).add(coordinatorKinds.replicateAll);
+    ring.droppedKinds.add(coordinatorKinds.replicate).add(pipelineKinds.commit);
     await ring.time.run(Promise.all(owners.map((owner) => ring.start(owner))));
     expect(await run(['WAIT', 2, 10_000])).to.equal(1);
     ring.droppedKinds.clear();

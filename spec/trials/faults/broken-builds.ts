@@ -18,9 +18,9 @@ export const brokenBuilds: readonly Mutant[] = [
         replace: 'this.#w = Math.min(1, w);',
       },
       {
-        file: 'lib/replication/coordinator/writes/batched-writes.ts',
-        find: 'Math.min(this.#needs.w, this.#owners.length)',
-        replace: 'Math.min(1, this.#needs.w)',
+        file: 'lib/replication/pipeline/quorum-commit.ts',
+        find: 'Math.min(this.#w, this.#owners.length)',
+        replace: 'Math.min(1, this.#w)',
       },
     ],
   },

@@ -1,0 +1,75 @@
+/** Mutants for the stages of the write pipeline. */
+import type { Mutant } from './mutant-types.ts';
+
+export const pipelineMutants: readonly Mutant[] = [
+  {
+    name: 'P1',
+    why: 'a key is not read from the quorum although its Merkle leaf differs',
+    only: 'linear',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/leaf-checks.ts',
+        find: 'return hash64Equals(this, theirs);',
+        replace: 'return true;',
+      },
+    ],
+  },
+  {
+    name: 'P2',
+    why: 'a transaction returns a value whose commit has not reached W nodes',
+    only: 'linear-crowd',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/pending-commits.ts',
+        find: 'if (awaitedRows === 0) return undefined;',
+        replace: 'if (awaitedRows >= 0) return undefined;',
+      },
+    ],
+  },
+  {
+    name: 'P3',
+    why: 'a node executes without a lease on a slot that it does not coordinate',
+    only: 'linear-restarts',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/locker.ts',
+        find: 'ring.coordinatorOf(slot) !== ring.self',
+        replace: '!ring.isOwner(slot)',
+      },
+    ],
+  },
+  {
+    name: 'P4',
+    why: 'a request overtakes those that wait for the same slot',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/locker.ts',
+        find: 'last.requests.push(request);',
+        replace: 'last.requests.unshift(request);',
+      },
+    ],
+  },
+  {
+    name: 'P5',
+    why: 'a lease is released before the commits made under it are sent',
+    only: 'transfers',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/leases.ts',
+        find: 'if (!isOwn) this.#deps.commitMessages.flush();',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'P6',
+    why: 'an unanswered INCR is forwarded again, so it is applied twice',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/router.ts',
+        find: 'else if (!request.isReadOnly) return false;',
+        replace: "else if (request.access === 'context') return false;",
+      },
+    ],
+  },
+];
