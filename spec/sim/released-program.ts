@@ -1,34 +1,35 @@
-/** Runs release 5394cea on a simulated machine, for tests of mixed-version rings. */
-import { dirname, join } from 'node:path';
+/** Runs release 52c81810 on a simulated machine, for tests of mixed-version rings. */
 import { Deferred } from '../../lib/base/maybe-promise.ts';
 import type { Dispatch } from '../../lib/commands/core/dispatch.ts';
 import type { Reply } from '../../lib/redis/resp/reply.ts';
 import { decodeReply } from '../../lib/redis/resp/reply-codec.ts';
-import { createProcessDeps } from '../support/fake-node.ts';
-import { buildRelease } from '../support/released-build.ts';
+import { buildReleaseModule, previousRelease } from '../support/released-build.ts';
 import type { NodeRelease } from './sim-machine.ts';
 
 const maxFrameBytes = 64 * 1024 * 1024;
 const files = [
-  'node',
-  'config',
-  'transport/peer-transport',
-  'commands/session',
-  'protocol/reply-codec',
+  'lib/node/node.ts',
+  'lib/config/config.ts',
+  'lib/transport/peer-transport.ts',
+  'lib/commands/session.ts',
+  'lib/protocol/reply-codec.ts',
+  'spec/support/fake-ports.ts',
 ] as const;
 
 /** Returns undefined if the git history of this checkout does not include the release. */
 export async function loadReleasedNode(): Promise<NodeRelease | undefined> {
-  const entry = buildRelease();
+  const entry = buildReleaseModule(previousRelease, files);
   if (entry === undefined) return undefined;
-  const modules = await Promise.all(
-    files.map((file) => import(join(dirname(entry), `${file}.js`))),
-  );
-  const { createNode, Config, PeerTransport, Session, encodeReply } = Object.assign({}, ...modules);
+  const release = await import(entry);
+  const { createNode, Config, PeerTransport, Session, encodeReply, processPorts } = release;
   // Convert replies through the peer encoding, which both versions share.
   const translate = (reply: unknown): Reply => decodeReply(Buffer.from(encodeReply(reply)));
   return {
     async create(directives, { system, storage, sockets }) {
+      // The release knows these methods by other names.
+      Object.assign(system.clock, { processorMs: () => system.clock.cpuMs() });
+      Object.assign(storage, { remainsBytes: () => storage.orphanedBytes() });
+      Object.assign(storage.files, { pieces: storage.files.readChunks });
       const config = new Config();
       for (const [name, value] of Object.entries(directives)) config.give(name, value.split(' '));
       const transport = new PeerTransport(sockets, system, {
@@ -38,7 +39,7 @@ export async function loadReleasedNode(): Promise<NodeRelease | undefined> {
         port: Number(directives['peer-port']),
         frameBytesMax: maxFrameBytes,
       });
-      const node = await createNode(config, { system, storage, transport, ...createProcessDeps() });
+      const node = await createNode(config, { system, storage, transport, ...processPorts() });
       const execute: Dispatch['execute'] = (session, args) => {
         const reply = node.dispatch.execute(session, args);
         if (typeof reply?.then !== 'function') return translate(reply);

@@ -1,11 +1,12 @@
-/** Mixed-version rings: counters during upgrades and downgrades, and capability checks. */
+/** Mixed-version rings: writes during upgrades and downgrades, and capability checks. */
 import { expect } from 'chai';
 import { Deferred } from '../../lib/base/maybe-promise.ts';
+import { UpgradeLoad } from '../support/upgrade-load.ts';
 import { loadReleasedNode } from './released-program.ts';
 import type { NodeRelease } from './sim-machine.ts';
 import { SimRing } from './sim-ring.ts';
 
-type Version = 'release 5394cea' | 'this build';
+type Version = 'release 52c81810' | 'this build';
 type Versions = readonly [Version, Version, Version];
 
 const seeds = [1, 3];
@@ -109,12 +110,13 @@ describe('a mixed-version ring', () => {
     if (released === undefined) this.skip();
   });
 
-  const old = 'release 5394cea';
+  const old = 'release 52c81810';
   const current = 'this build';
   const changes: readonly (readonly [string, Versions, number])[] = [
     ['the first member is upgraded', [old, old, old], 0],
+    ['the second member is upgraded', [current, old, old], 1],
     ['the last member is upgraded', [current, current, old], 2],
-    ['a member is downgraded to release 5394cea', [current, current, current], 0],
+    ['a member is downgraded to release 52c81810', [current, current, current], 0],
   ];
   for (const [scenario, versions, index] of changes) {
     it(`keeps every acknowledged increment while ${scenario}`, async () => {
@@ -135,44 +137,125 @@ describe('a mixed-version ring', () => {
       }
     });
   }
-});
 
-describe('a node running release 5394cea', () => {
-  for (const [write, members] of [
-    ['SET', '3'],
-    ['SADD', '2'],
-  ] as const) {
-    it(`${members === '3' ? 'joins' : 'cannot join'} a ring after a ${write}`, async function () {
-      const released = await loadReleasedNode();
-      if (released === undefined) this.skip();
-      const program = (at: number) => (at === 2 ? released : undefined);
-      const directives = { partitions: '8' };
-      const ring = await new SimRing(2, { nodes: 2, machines: 3, directives, program }).bootstrap();
-      await ring.run(0, write, 'key', 'value');
-      void ring.join(2, [0]);
-      await ring.time.advance(20_000);
-      expect((await ring.info(0)).get('members')).to.equal(members);
+  /** Starts a ring whose machines run this build if `isUpgraded` says so at their start. */
+  function startRing(
+    seed: number,
+    nodes: number,
+    isUpgraded: (node: number) => boolean,
+    directives: Readonly<Record<string, string>> = {},
+  ): Promise<SimRing> {
+    return new SimRing(seed, {
+      nodes,
+      machines: nodes + 1,
+      directives: { partitions: '16', ...directives },
+      program: (node) => (isUpgraded(node) ? undefined : released),
+    }).bootstrap();
+  }
+
+  function startLoad(ring: SimRing): UpgradeLoad {
+    const random = ring.time.stream('load');
+    const load = new UpgradeLoad(
+      (node) => {
+        const connection = ring.connect(node);
+        return (commands) => Promise.all(commands.map((words) => connection.send(...words)));
+      },
+      (limit) => random.below(limit),
+    );
+    for (const node of ring.present) load.start(node);
+    return load;
+  }
+
+  async function allReport(ring: SimRing, field: string, value: string): Promise<boolean> {
+    for (const node of ring.present) if ((await ring.info(node)).get(field) !== value) return false;
+    return true;
+  }
+
+  const { UPGRADES: runs = '1' } = process.env;
+  for (let seed = 1; seed <= Number(runs); seed += 1) {
+    for (const nodes of [3, 5]) {
+      it(`upgrades ${nodes} nodes without errors or lost writes (seed ${seed})`, async () => {
+        let upgraded = 0;
+        const ring = await startRing(seed, nodes, (node) => node < upgraded);
+        const load = startLoad(ring);
+        for (const node of ring.present) {
+          await ring.time.run(load.stop(node));
+          await ring.time.run(ring.stop(node));
+          await ring.time.advance(100);
+          upgraded += 1;
+          await ring.time.run(ring.start(node));
+          load.start(node);
+          await ring.time.advance(200);
+          await ring.until(() => allReport(ring, 'hints_pending', '0'), 30_000, 'no hints remain');
+          expect((await ring.info(0)).get('members_outdated')).to.equal(`${nodes - upgraded}`);
+        }
+        expect(await ring.time.run(load.findProblems(0))).to.deep.equal([]);
+        expect(load.acknowledged).to.be.above(100 * nodes);
+
+        for (const node of ring.present) await ring.time.run(ring.stop(node));
+        await ring.time.run(ring.start(0));
+        expect((await ring.info(0)).get('members_outdated'), 'as stored').to.equal('0');
+      });
+    }
+
+    it(`admits a new member without errors or lost writes (seed ${seed})`, async () => {
+      const ring = await startRing(seed, 3, (node) => node % 2 === 1);
+      const load = startLoad(ring);
+      await ring.time.run(ring.join(3, [0]));
+      const isDone = async (): Promise<boolean> => {
+        const status = (await ring.run(1, 'DYN.RING', 'STATUS')) as { transition: number };
+        return status.transition === 0 && (await allReport(ring, 'members', '4'));
+      };
+      await ring.until(isDone, 60_000, 'the layout has changed');
+      await ring.time.advance(200);
+      expect(await ring.time.run(load.findProblems(0))).to.deep.equal([]);
     });
   }
-});
 
-describe('a ring with a member running release 5394cea', () => {
-  it('refuses commands that the older member cannot fully support', async function () {
-    const released = await loadReleasedNode();
-    if (released === undefined) this.skip();
-    const program = (at: number) => (at === 2 ? released : undefined);
-    const ring = await new SimRing(5, {
-      nodes: 3,
-      directives: { partitions: '8' },
-      program,
-    }).bootstrap();
-    for (const line of ['CLIENT TRACKING ON', 'SAVE', 'BGSAVE', 'DYN.LOAD']) {
-      expect(await ring.run(0, ...line.split(' ')), line).to.match(
-        /^-ERR .* wait .*; n3 does not$/,
-      );
-    }
-    expect(await ring.run(0, 'CLIENT', 'TRACKING', 'OFF')).to.equal('+OK');
-  });
+  for (const [sender, coordinator] of [
+    [current, old],
+    [old, current],
+  ]) {
+    describe(`when ${sender} forwards to ${coordinator}`, () => {
+      let ring: SimRing;
+      let key: string;
+
+      beforeEach(async () => {
+        ring = await startRing(1, 3, (node) => (node === 0 ? sender : coordinator) === current);
+        for (let tag = 0, owner: unknown = 'n1'; owner === 'n1'; tag += 1) {
+          key = `{${tag}}`;
+          [owner] = (await ring.run(0, 'DYN.RING', 'OWNERS', key)) as string[];
+        }
+      });
+
+      it('deletes only the siblings that a tracking connection has seen', async () => {
+        const connection = ring.connect(0);
+        const send = (...words: string[]) => ring.time.run(connection.send(...words));
+        expect(await send('DYN.CONTEXT', 'TRACK', 'ON')).to.equal('+OK');
+        await send('SET', key, 'first');
+        await send('SET', key, 'seen');
+        await ring.run(0, 'DYN.PUT', key, '', 'unseen');
+        expect(await send('GETDEL', key)).to.equal('seen');
+        expect(await send('GET', key)).to.equal('unseen');
+        await ring.run(0, 'DEL', key);
+        await ring.run(0, 'SADD', key, 'member');
+        expect(await send('DEL', key)).to.equal(1);
+        expect(await send('EXISTS', key)).to.equal(0);
+      });
+
+      if (sender === old) return;
+
+      it('reports a new key once, and keeps its writes in order', async () => {
+        await ring.run(0, 'CONFIG', 'SET', 'notify-keyspace-events', 'En');
+        const listener = ring.connect(0);
+        await ring.time.run(listener.send('SUBSCRIBE', '__keyevent@0__:new'));
+        const writer = ring.connect(0);
+        const replies = ['INCR', 'INCR', 'GETDEL'].map((command) => writer.send(command, key));
+        expect(await ring.time.run(Promise.all(replies))).to.deep.equal([1, 2, '2']);
+        expect(ring.at(0).messagesTo(listener.session)).to.have.length(1);
+      });
+    });
+  }
 });
 
 describe('a node that others have joined', () => {

@@ -3,11 +3,12 @@
  * built once per checkout.
  */
 import { execFileSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { root } from './root.ts';
 
-const oldestRelease = '5394cea';
+export const oldestRelease = '5394cea';
 export const previousRelease = '52c81810';
 const tools = join(root, 'node_modules', '.bin');
 const program = join('dist', 'main.js');
@@ -15,10 +16,37 @@ const program = join('dist', 'main.js');
 /**
  * Returns the path of the release's entry script, or undefined if this checkout lacks the commit.
  */
-export function buildRelease(commit: string = oldestRelease): string | undefined {
+export function buildRelease(commit: string): string | undefined {
+  const isBundled = commit !== oldestRelease;
+  const home = buildOnce(commit, commit, isBundled ? ['scripts'] : [], (dir) => {
+    if (isBundled) bundle(dir);
+    else execFileSync(join(tools, 'tsc'), ['-p', join(dir, 'lib')], { stdio: 'pipe' });
+  });
+  return home && join(home, program);
+}
+
+/** Like `buildRelease`, for a module that has the exports of the release's source `files`. */
+export function buildReleaseModule(commit: string, files: readonly string[]): string | undefined {
+  const contents = files.map((file) => `export * from './${file}';`).join('\n');
+  const digest = createHash('sha1').update(contents).digest('hex').slice(0, 8);
+  const home = buildOnce(`${commit}-${digest}`, commit, ['spec'], (cwd) => {
+    const options = ['--bundle', '--packages=external', '--platform=node', '--format=esm'];
+    const args = [...options, '--target=node20', `--outfile=${program}`];
+    execFileSync(join(tools, 'esbuild'), args, { cwd, input: contents, stdio: 'pipe' });
+  });
+  return home && join(home, program);
+}
+
+/** Extracts `lib` and `folders` from the commit, builds them and returns their directory. */
+function buildOnce(
+  name: string,
+  commit: string,
+  folders: readonly string[],
+  build: (dir: string) => void,
+): string | undefined {
   // Build under `node_modules` so that the release can resolve its dependencies.
-  const home = join(root, 'node_modules', '.cache', `redynamo-${commit}`);
-  if (existsSync(join(home, program))) return join(home, program);
+  const home = join(root, 'node_modules', '.cache', `redynamo-${name}`);
+  if (existsSync(join(home, program))) return home;
   const building = `${home}.${process.pid}`;
   try {
     git('cat-file', '-e', `${commit}^{commit}`);
@@ -26,15 +54,17 @@ export function buildRelease(commit: string = oldestRelease): string | undefined
     return undefined;
   }
   mkdirSync(building, { recursive: true });
-  const isBundled = commit !== oldestRelease;
-  const parts = ['lib', 'package.json', 'tsconfig.json', ...(isBundled ? ['scripts'] : [])];
+  const parts = ['lib', 'package.json', 'tsconfig.json', ...folders];
   const archive = git('archive', '--format=tar', commit, ...parts);
   execFileSync('tar', ['-x', '-C', building], { input: archive });
-  if (isBundled) bundle(building);
-  else execFileSync(join(tools, 'tsc'), ['-p', join(building, 'lib')], { stdio: 'pipe' });
-  rmSync(home, { recursive: true, force: true });
-  renameSync(building, home);
-  return join(home, program);
+  build(building);
+  // A test file that runs in parallel may have finished the same build, and be using it.
+  if (existsSync(join(home, program))) rmSync(building, { recursive: true });
+  else {
+    rmSync(home, { recursive: true, force: true });
+    renameSync(building, home);
+  }
+  return home;
 }
 
 function bundle(cwd: string): void {

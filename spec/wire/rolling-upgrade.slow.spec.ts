@@ -1,8 +1,11 @@
 /** A ring is upgraded from the previous release, one node at a time. The tests run in order. */
+import { randomInt } from 'node:crypto';
 import { expect } from 'chai';
+import type { Redis } from 'ioredis';
 import { RawClient } from '../support/raw-client.ts';
 import { buildRelease, previousRelease } from '../support/released-build.ts';
 import { type RingNode, RingProcess, until } from '../support/ring-process.ts';
+import { type SendCommands, UpgradeLoad } from '../support/upgrade-load.ts';
 
 /** For each type, a write that adds item number `n`, and a read that counts the items. */
 const types: Record<string, (key: string, n: number) => readonly [string, string]> = {
@@ -21,6 +24,79 @@ const types: Record<string, (key: string, n: number) => readonly [string, string
 function run({ client }: RingNode, line: string): Promise<unknown> {
   const [command = '', ...args] = line.split(' ');
   return client.call(command, args);
+}
+
+/** The commits between which a ring can be upgraded node by node. `to` defaults to this build. */
+const hops: readonly { readonly from: string; readonly to?: string }[] = [
+  { from: previousRelease },
+];
+
+/** A busy test machine must not make a node seem to have failed. */
+const patient = ['--peer-silence-ms', '10000', '--request-timeout-ms', '20000'];
+const stepsPerPhase = 200;
+
+function sendTo(client: Redis): SendCommands {
+  const toPlain = (reply: unknown): unknown => {
+    if (Array.isArray(reply)) return reply.map(toPlain);
+    return reply instanceof Error ? `-${reply.message}` : reply;
+  };
+  return (commands) =>
+    Promise.all(
+      commands.map(([name = '', ...args]) => client.call(name, args).then(toPlain, toPlain)),
+    );
+}
+
+for (const { from, to } of hops) {
+  describe(`a rolling upgrade under load from ${from} to ${to ?? 'this build'}`, () => {
+    const clients: Redis[] = [];
+    let ring: RingProcess;
+    let load: UpgradeLoad;
+
+    function connect(index: number): SendCommands {
+      const client = ring.node(index).connect();
+      clients.push(client);
+      return sendTo(client);
+    }
+
+    function waitForWrites(): Promise<void> {
+      const target = load.acknowledged + stepsPerPhase;
+      return until('clients have written', async () => load.acknowledged >= target);
+    }
+
+    afterEach(async () => {
+      for (const index of ring?.nodes.keys() ?? []) void load?.stop(index);
+      for (const client of clients.splice(0)) client.disconnect();
+      await ring?.remove();
+    });
+
+    for (const nodes of [3, 5]) {
+      it(`loses no write and returns no error on ${nodes} nodes`, async function () {
+        const source = buildRelease(from);
+        const target = to && buildRelease(to);
+        if (source === undefined || (to !== undefined && target === undefined)) this.skip();
+        let upgraded = 0;
+        const program = (index: number) => (index < upgraded ? target : source);
+        ring = await RingProcess.start({ nodes, directives: patient, program });
+        await ring.waitUntilStable();
+        load = new UpgradeLoad(connect, (limit) => randomInt(limit));
+        for (const index of ring.nodes.keys()) load.start(index);
+        await waitForWrites();
+        for (const [index, node] of ring.nodes.entries()) {
+          await load.stop(index);
+          await node.kill('SIGTERM');
+          await waitForWrites();
+          upgraded += 1;
+          await ring.restart(index);
+          load.start(index);
+          await ring.waitUntilAllUp();
+          await ring.waitForHintDelivery();
+          await waitForWrites();
+        }
+        expect(await load.findProblems(0)).to.deep.equal([]);
+        for (const node of ring.nodes) expect(await node.info('members_outdated')).to.equal('0');
+      }).timeout(600_000);
+    }
+  });
 }
 
 describe('a rolling upgrade from the previous release', () => {
@@ -49,6 +125,7 @@ describe('a rolling upgrade from the previous release', () => {
     if (previous === undefined) this.skip();
     ring = await RingProcess.start({
       nodes: 3,
+      directives: patient,
       program: (index) => (index < upgraded ? undefined : previous),
     });
     await ring.waitUntilStable();

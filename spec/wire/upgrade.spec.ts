@@ -1,27 +1,16 @@
-/** Tests upgrades from release 5394cea to this build, including a mixed-version ring under load. */
+/** Tests upgrades from release 5394cea, which cannot share a ring with this build. */
 import { expect } from 'chai';
-import type { Redis } from 'ioredis';
-import { buildRelease } from '../support/released-build.ts';
+import { buildRelease, oldestRelease } from '../support/released-build.ts';
 import { RingProcess, until } from '../support/ring-process.ts';
-import { SteadyLoad, summarizeErrors, valueForKey } from '../support/steady-load.ts';
 
-const load = { connections: 6, everyMs: 10, commands: ['SET', 'GET', 'DYN.PUT'] } as const;
-
-/**
- * Runs a transaction containing SADD, which release 5394cea lacks, and returns the reply or error
- * message.
- */
-async function outcomeOfMulti(client: Redis): Promise<unknown> {
-  const multi = client.multi().set('first', '1').sadd('cart', 'milk').set('last', '1');
-  return multi.exec().catch(({ message }) => message);
-}
+const steps = /runs release 5394cea.*upgrade every member to 52c81810 first and then to 0\.2\.0/;
 
 describe('a ring running release 5394cea', () => {
   let released: string | undefined;
   let ring: RingProcess | undefined;
 
   before(function () {
-    released = buildRelease();
+    released = buildRelease(oldestRelease);
     if (released === undefined) {
       console.log(
         '      skipped: the git history of this checkout does not include release 5394cea',
@@ -32,59 +21,46 @@ describe('a ring running release 5394cea', () => {
 
   afterEach(() => ring?.remove());
 
-  it('can be upgraded node by node under load, and enables new commands once all are upgraded', async () => {
-    const isUpgraded = [true, false, false];
-    ring = await RingProcess.start({
-      nodes: 3,
-      program: (index) => (isUpgraded[index] === true ? undefined : released),
-    });
-    const outdated = (): Promise<string> => (ring as RingProcess).node(0).info('members_outdated');
-    expect(await outdated()).to.equal('2');
-    const add = (): Promise<unknown> =>
-      (ring as RingProcess)
-        .node(0)
-        .client.sadd('cart', 'milk')
-        .catch(({ message }) => message);
-    expect(await add()).to.match(/^ERR SADD has to wait until all members run this version; n/);
-    const run = ring
-      .node(0)
-      .client.eval('return 1', 1, 'cart')
-      .catch(({ message }) => message);
-    expect(await run).to.match(/^ERR EVAL has to wait until all members run this version; n/);
-    for (const command of ['DYN.GET', 'DYN.EXPLAIN']) {
-      const refused = await ring
-        .node(0)
-        .client.call(command, 'cart', 'FIELD', 'milk')
-        .catch(({ message }) => message);
-      expect(refused).to.match(/^ERR DYN\.\w+ with FIELD has to wait until all members run this/);
-    }
-    const refusedWhole = await outcomeOfMulti(ring.node(0).client);
-    expect(refusedWhole).to.match(/^EXECABORT .*: SADD has to wait until all members run this/);
-    expect(await ring.node(0).client.get('first')).to.equal(null);
-    for (const [index, left] of [
-      [1, '1'],
-      [2, '0'],
-    ] as const) {
-      const work = new SteadyLoad(ring.nodes, { ...load, name: `upgrade${index}-` }).start();
-      await until('clients have written', async () => work.acknowledged.length > 50);
-      await ring.node(index).kill('SIGTERM');
-      isUpgraded[index] = true;
-      await ring.restart(index);
-      await ring.waitUntilAllUp();
-      await work.stop();
-      // DYN.PUT is never retried, so a write that was forwarded to the stopping node may be
-      // uncertain.
-      const errors = summarizeErrors(work.samples.filter(({ node }) => node !== index));
-      expect(errors.filter((text) => !text.startsWith('DYN.PUT UNCERTAIN'))).to.deep.equal([]);
-      expect(work.wrongReplies).to.deep.equal([]);
-      expect(await outdated()).to.equal(left);
-      for (const { client } of ring.nodes) {
-        const found = await client.mget(work.acknowledged);
-        expect(found).to.deep.equal(work.acknowledged.map(valueForKey));
-      }
-    }
-    await until('all members are known to support collections', async () => (await add()) === 1);
+  it('is refused by an upgraded member, but can be upgraded while it is stopped', async () => {
+    let program = released;
+    const directives = ['--request-timeout-ms', '5000'];
+    ring = await RingProcess.start({ nodes: 2, directives, program: () => program });
+    const node = ring.node(0);
+    await node.client.set('key', 'value');
+
+    await node.kill('SIGTERM');
+    program = undefined;
+    expect(await ring.restart(0).catch(String)).to.match(steps);
+    expect(node.child.process.exitCode).to.equal(1);
+
+    program = released;
+    await ring.restart(0);
+    await ring.waitUntilAllUp();
+    expect(await node.local('key')).to.deep.equal(['value']);
+
+    await ring.killAll('SIGTERM');
+    program = undefined;
+    await ring.restartAllWithoutSeeds();
+    expect(await node.client.get('key')).to.equal('value');
+    expect(await node.client.sadd('cart', 'milk')).to.equal(1);
   });
+
+  it('cannot be restored member by member, or add a node to an upgraded ring', async () => {
+    let program: string | undefined;
+    ring = await RingProcess.start({ nodes: 2, program: () => program });
+    const node = ring.node(0);
+    program = released;
+    const joining = await ring.add();
+    await until('the join is refused', async () => joining.log.includes('5394cea cannot join'));
+    await ring.drop(joining);
+
+    await ring.node(1).kill('SIGTERM');
+    await ring.restart(1);
+    await until('the member is refused', async () => steps.test(node.log));
+    expect(await node.info('members_up')).to.equal('1');
+    expect(await ring.node(1).info('members_up')).to.equal('1');
+  });
+
   it('can be upgraded, downgraded and upgraded again while it holds only strings', async () => {
     let program = released;
     ring = await RingProcess.start({ nodes: 1, program: () => program });

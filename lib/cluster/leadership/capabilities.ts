@@ -46,6 +46,8 @@ const capabilityNames = [
   'database-acls',
   'read-reports',
   'repeated-values',
+  // Version 0.2.0. In the stored common set, it shows that every member has reached that version.
+  'pipeline',
 ] as const;
 export type Capability = (typeof capabilityNames)[number];
 

@@ -23,8 +23,6 @@ import type { RingChanges, RingChangesDeps } from './ring-changes.ts';
 export interface JoinAdmissionDeps extends Omit<RingChangesDeps, 'consensus'> {
   readonly transport: Transport;
   readonly changes: RingChanges;
-  /** Returns false only if this node definitely stores no collections. */
-  mayHoldCollections(): boolean;
 }
 
 interface Candidate {
@@ -84,11 +82,8 @@ export class JoinAdmission {
     const { topology, transport, changes } = this.#deps;
     if (topology.isActive(request.id)) return emptyBytes;
     this.#validateRequest(request);
-    if (from === request.id && !request.supportsCollections && this.#deps.mayHoldCollections()) {
-      throw new RedisError(
-        'BUSY the ring may hold collections, which this version cannot store; upgrade the ' +
-          'joining node',
-      );
+    if (from === request.id && !request.supportsCollections) {
+      throw new RedisError('BUSY release 5394cea cannot join this ring; upgrade the joining node');
     }
     const replaces = this.#replacedBy(request);
     // The joining node retries every second and logs this error for its operator.

@@ -49,8 +49,6 @@ export interface MembershipOptions {
   onDiskRollback(): void;
   /** Called when a member's gossiped state changes. */
   onStateChange(): void;
-  /** Returns false only if this node definitely stores no collections. */
-  readonly mayHoldCollections: () => boolean;
 }
 
 /** The disk state and layout progress that a member reports in a ping. */
@@ -144,8 +142,7 @@ export class Membership {
     };
     this.changes = new RingChanges({ ...sharedDeps, consensus: this.#consensus });
     const { changes } = this;
-    const { mayHoldCollections } = options;
-    this.#admission = new JoinAdmission({ ...sharedDeps, transport, changes, mayHoldCollections });
+    this.#admission = new JoinAdmission({ ...sharedDeps, transport, changes });
   }
 
   /** Starts all components. The node then answers pings, so peers see it as up. */

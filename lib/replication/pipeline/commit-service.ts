@@ -33,8 +33,16 @@ export function storeCommits(
   deps: CommitServiceDeps,
   { from, body }: PeerRequest,
 ): Deferred<Buffer> {
+  return storeTransactions(deps, from, decodeCommits(body, deps.replica.rows.heartbeat));
+}
+
+/** Resolves with the `commitStatus` of each transaction. */
+export function storeTransactions(
+  deps: CommitServiceDeps,
+  from: PeerId,
+  transactions: readonly CommittedTransaction[],
+): Deferred<Buffer> {
   const { replica } = deps;
-  const transactions = decodeCommits(body, replica.rows.heartbeat);
   const message = new IncomingCommits(deps, from, transactions.length);
   if (transactions.length > 1)
     replica.prefetchOf(transactions.map(({ records }) => records[0] as CommittedRecord));

@@ -10,6 +10,7 @@ import type { WaitTracker } from '../../base/runtime/wait-tracker.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import { SlotMapCache } from '../../cluster/leadership/slot-map-cache.ts';
 import type { MemberAddresses } from '../../cluster/membership/addresses.ts';
+import { IdentityError } from '../../cluster/membership/identity.ts';
 import type { MemberConnector } from '../../cluster/membership/member-connector.ts';
 import type { Membership } from '../../cluster/membership/membership.ts';
 import type { RingClock } from '../../cluster/membership/ring-clock.ts';
@@ -23,6 +24,7 @@ import type { MerkleTrees } from '../../replication/antientropy/merkle-trees.ts'
 import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
 import { keysInSlot, MasterSlots } from '../../replication/coordinator/master-slots.ts';
 import { DataMovement } from '../../replication/handoff/data-movement.ts';
+import { createLegacyTransport } from '../../replication/legacy/legacy-transport.ts';
 import type { RunCommands } from '../../replication/pipeline/forward-service.ts';
 import {
   type KnownScripts,
@@ -130,7 +132,11 @@ export class Coordination {
       isWiping: () => this.#movement.isWiping,
     });
     this.slotMaps = new SlotMapCache(ring, endpoints);
-    this.operations = new Operations(components, {
+    const legacyTransport = createLegacyTransport(components, ({ db, key }) =>
+      this.operations.nestedCoordinator.readRecord(db, key),
+    );
+    const operationDeps = { ...components, transport: legacyTransport };
+    this.operations = new Operations(operationDeps, {
       topology,
       ownSlots: slotCounts && new MasterSlots(this.slotMaps, slotCounts),
       checkPeer: (from, service) => this.servingGuard.check(from, service),
@@ -258,7 +264,8 @@ export class Coordination {
 
   /**
    * Starts serving peers. Resolves once their liveness and the ring time are known, or after a
-   * short timeout. `serve` executes the command batches that peers forward.
+   * short timeout. `serve` executes the command batches that peers forward. Rejects with an
+   * `IdentityError` if a member's release is too old.
    */
   async start(serve: RunCommands, known: KnownScripts): Promise<void> {
     const { lastMessages, leadership, system } = this.#components;
@@ -279,6 +286,8 @@ export class Coordination {
     ];
     logRingSizeWarnings(this.#components);
     await this.#waitForPeers();
+    const { refusal } = this.#components.versions;
+    if (refusal !== undefined) throw new IdentityError(refusal);
     this.#movement.markDiskChecked();
     this.#time.initialize();
     this.#time.synchronize();
@@ -388,7 +397,7 @@ export class Coordination {
    * still be coordinating this node's keys.
    */
   #waitForPeers(): Promise<void> {
-    const { ring, system } = this.#components;
+    const { ring, system, versions } = this.#components;
     const silenceMs = getPeerSilenceMs(this.#deps);
     const endAtMs = system.clock.monotonicMs() + silenceMs;
     // A slow process connects late, so elapsed time alone proves little. Until a peer responds,
@@ -400,7 +409,7 @@ export class Coordination {
         const isAlone = ring.others.every((member) => ring.isDown(member));
         pollsLeft -= 1;
         const hasTimedOut = system.clock.monotonicMs() >= endAtMs && (!isAlone || pollsLeft < 0);
-        if ((isComplete && this.#time.isKnown) || hasTimedOut) resolve();
+        if ((isComplete && this.#time.isKnown) || hasTimedOut || versions.refusal) resolve();
         else system.timers.after(pollIntervalMs, poll);
       };
       poll();

@@ -11,6 +11,7 @@ import type { System } from '../../base/runtime/interfaces.ts';
 import { WaitTracker } from '../../base/runtime/wait-tracker.ts';
 import { hasCapability, loadCommonCapabilities } from '../../cluster/leadership/capabilities.ts';
 import type { MemberAddresses } from '../../cluster/membership/addresses.ts';
+import { IdentityError } from '../../cluster/membership/identity.ts';
 import type { MemberConnector } from '../../cluster/membership/member-connector.ts';
 import {
   corruptRow,
@@ -212,7 +213,12 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
   const components = { ...localComponents, coordination, readiness };
   const dispatch = createDispatcher(components, deps, saves);
   assignClientIdRange(deps.clients, topology);
-  await start(components, dispatch, report);
+  try {
+    await start(components, dispatch, report);
+  } catch (error) {
+    if (error instanceof IdentityError) await stop(components, treeFiles);
+    throw error;
+  }
 
   return {
     dispatch,

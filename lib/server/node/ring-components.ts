@@ -49,6 +49,7 @@ import type { Config } from '../config/config.ts';
 import type { ClientEndpoints } from './client-endpoints.ts';
 import type { DatabaseCount } from './database-count.ts';
 import { minWriteQuorum, watchOperationSettings } from './ring-settings.ts';
+import { VersionGuard } from './version-guard.ts';
 
 export interface RingComponents extends RingCoordinatorDeps {
   readonly membership: Membership;
@@ -57,6 +58,7 @@ export interface RingComponents extends RingCoordinatorDeps {
   readonly lastMessages: FailedPeerDrain;
   readonly retirement: LayoutRetirement;
   readonly fullDisks: FullDisks;
+  readonly versions: VersionGuard;
 }
 
 interface RingComponentsDeps {
@@ -118,7 +120,6 @@ export async function createRingComponents(
     numberOf: (id) => late.ring?.numberOf(id),
     onDiskRollback: () => hooks.onDiskRollback(),
     onStateChange: () => late.ring?.notifyChange(),
-    mayHoldCollections: () => deps.replica.rows.mayHoldAnyElements,
   });
   const capabilities = await loadCapabilities(deps, late);
   const terms = new MemberTerms(system.clock);
@@ -162,6 +163,7 @@ export async function createRingComponents(
     others: () => ring.others.filter((peer) => !ring.isDown(peer)).map((peer) => ring.idOf(peer)),
   });
   const damage = new DamageTracker(store);
+  const versions = new VersionGuard(system.log);
   late.pings = new Pings(deps.replica, deps.ringClock, {
     bootNonce: store.bootNonce,
     databases: hooks.databases,
@@ -175,6 +177,7 @@ export async function createRingComponents(
     isDamaged: () => damage.isPossible,
     isDiskFull: () => store.space.isFull,
     onAnnouncement: (member, ping) => {
+      versions.checkPing(ring.nameOf(member), ping.capabilities);
       late.components?.fullDisks.setPeer(member, ping.isDiskFull === true);
       damage.updateMember(member, ping.isDamaged);
       capabilities.update(member, ping.capabilities, ping.common);
@@ -184,7 +187,7 @@ export async function createRingComponents(
     },
   });
   late.components = assembleComponents(deps, {
-    ...{ ...members, terms, leadership, lastMessages, damage },
+    ...{ ...members, terms, leadership, lastMessages, damage, versions },
     ...{ inFlight, forwardedTransactions, decisions: writes, retirement },
   });
   return late.components;
@@ -255,7 +258,7 @@ function createLeadership(
 type CreatedComponents = Pick<
   RingComponents,
   | ('decisions' | 'lastMessages' | 'membership' | 'retirement' | 'ring' | 'forwardedTransactions')
-  | ('damage' | 'leadership' | 'terms' | 'inFlight')
+  | ('damage' | 'leadership' | 'terms' | 'inFlight' | 'versions')
 >;
 
 function assembleComponents(deps: RingComponentsDeps, created: CreatedComponents): RingComponents {

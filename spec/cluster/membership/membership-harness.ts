@@ -308,7 +308,6 @@ async function createMembership(
     numberOf,
     onDiskRollback: () => system.log.notice('will be rebuilt'),
     onStateChange: () => {},
-    mayHoldCollections: () => false,
   });
   let isBootstrapping = !bootstrapsPartitions;
   const bootstrapPending = (): void => {

@@ -123,11 +123,6 @@ export class KeyBloomFilter {
     return this.#filters === undefined || this.#filters.collections.mayHold(parentOf(parent));
   }
 
-  /** False only if storage definitely contains no collection elements at all. */
-  get mayHoldAnyElements(): boolean {
-    return this.#filters?.collections.keys !== 0;
-  }
-
   /** True if most filter entries are obsolete, given the current number of stored records. */
   needsRebuild(records: number): boolean {
     if (this.#filters === undefined) return false;

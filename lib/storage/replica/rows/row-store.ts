@@ -259,11 +259,6 @@ export class RowStore implements RowSink<PendingWrite> {
     return this.#overlay.elementsOf(meta);
   }
 
-  /** See `KeyBloomFilter`. */
-  get mayHoldAnyElements(): boolean {
-    return this.#filter.mayHoldAnyElements;
-  }
-
   /** Returns false only if the key definitely has no stored elements. */
   mayHoldElements(meta: RecordKey): boolean {
     return this.#filter.mayHoldElements(meta) && this.elementNames.countOf(meta) !== 0;
