@@ -1,4 +1,5 @@
 /** Client-side caching when invalidation messages between nodes are lost. */
+
 import { expect } from 'chai';
 import { pubsubKinds } from '../../lib/cluster/pubsub/peer-kinds.ts';
 import { coordinatorKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';

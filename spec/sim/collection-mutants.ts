@@ -1,6 +1,7 @@
 /**
  * Mutants for hashes, sets, sorted sets, lists and streams. Each one breaks one collection rule.
  */
+
 import type { Mutant } from './mutant-types.ts';
 
 export const collectionMutants: readonly Mutant[] = [

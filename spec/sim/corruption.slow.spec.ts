@@ -1,4 +1,5 @@
 /** Rows that become corrupt on a running node, after its startup check has passed. */
+
 import { expect } from 'chai';
 import { antiEntropyKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
 import { coordinatorKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';

@@ -2,6 +2,7 @@
  * Mutants that only the linearizability checker can detect. Each one makes a ring non-linearizable
  * even though no node has failed.
  */
+
 import type { Mutant } from './mutant-types.ts';
 
 export const linearMutants: readonly Mutant[] = [

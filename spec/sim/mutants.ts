@@ -3,6 +3,7 @@
  * occurred in similar systems. `why` describes the bug; `name` is only a label for the command
  * line.
  */
+
 import { collectionMutants } from './collection-mutants.ts';
 import { linearMutants } from './linear-mutants.ts';
 import type { Mutant } from './mutant-types.ts';

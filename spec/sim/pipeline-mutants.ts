@@ -1,4 +1,5 @@
 /** Mutants for the stages of the write pipeline. */
+
 import type { Mutant } from './mutant-types.ts';
 
 export const pipelineMutants: readonly Mutant[] = [

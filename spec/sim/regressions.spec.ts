@@ -2,6 +2,7 @@
  * Bugs that random simulations found, as explicit schedules. A seed stops reproducing its bug when
  * an unrelated change shifts the random sequence, so each test forces the state that it needs.
  */
+
 import { expect } from 'chai';
 import { MemberAddresses } from '../../lib/cluster/membership/addresses.ts';
 import { antiEntropyKinds } from '../../lib/replication/antientropy/peer-kinds.ts';

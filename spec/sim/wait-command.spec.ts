@@ -1,4 +1,5 @@
 /** Tests WAIT in a ring after each kind of write that a connection can issue. */
+
 import { expect } from 'chai';
 import { maxWrittenKeys } from '../../lib/commands/session/written-keys.ts';
 import { antiEntropyKinds } from '../../lib/replication/antientropy/peer-kinds.ts';

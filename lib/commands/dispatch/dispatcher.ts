@@ -170,8 +170,17 @@ export class Dispatcher implements Dispatch {
   }
 
   /** Runs a batch forwarded by a peer, and returns the encoded reply. It may retain `body`. */
-  runForwarded(body: Buffer, traits?: TransactionTraits): MaybePromise<Buffer> {
-    return runForwardedBatch(this.#newCall(createPeerSession(this.#deps)), body, traits);
+  runForwarded(
+    body: Buffer,
+    traits?: TransactionTraits,
+    deadlineMs?: number,
+  ): MaybePromise<Buffer> {
+    return runForwardedBatch(
+      this.#newCall(createPeerSession(this.#deps)),
+      body,
+      traits,
+      deadlineMs,
+    );
   }
 
   /** Collects the values for the metrics endpoint. */

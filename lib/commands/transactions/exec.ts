@@ -29,7 +29,7 @@ import { watchedKeysChanged } from './key-versions.ts';
 import { collectExecReply, startSequentialExec } from './sequential-exec.ts';
 
 export interface ExecBatch
-  extends Pick<TransactionOptions<Reply>, 'otherwise' | 'remote' | 'traits'> {
+  extends Pick<TransactionOptions<Reply>, 'deadlineMs' | 'otherwise' | 'remote' | 'traits'> {
   readonly watched: readonly WatchedKey[];
   readonly queue: readonly QueuedCommand[];
   /** If true, only as many commands run as fit into one time slice. */
@@ -148,6 +148,7 @@ export function runBatch(call: CommandContext, batch: ExecBatch): MaybePromise<R
     remote: batch.remote,
     target: undefined,
     otherwise: batch.otherwise,
+    deadlineMs: batch.deadlineMs,
   };
   return submitTransaction(call, options, (txn) => {
     session.db = db;

@@ -18,6 +18,7 @@ export function runForwardedBatch(
   call: CommandContext,
   body: Buffer,
   traits: TransactionTraits | undefined,
+  deadlineMs: number | undefined,
 ): MaybePromise<Buffer> {
   const { canonicalCommands, deps, session } = call;
   const { db, r, w, watched, commands, isCounted, mayStop, reportsReads, rules } =
@@ -41,7 +42,7 @@ export function runForwardedBatch(
     return respond(toErrorReply(error));
   };
   try {
-    const reply = runBatch(call, { watched, queue, traits, mayStop });
+    const reply = runBatch(call, { watched, queue, traits, deadlineMs, mayStop });
     return isPromise(reply) ? reply.then(respond, respondWithError) : respond(reply);
   } catch (error) {
     return respondWithError(error);

@@ -40,6 +40,7 @@ export interface ForwardServiceDeps {
 export type RunCommands = (
   commands: Buffer,
   traits: TransactionTraits | undefined,
+  deadlineMs: number,
 ) => MaybePromise<Buffer>;
 
 /** Allowed error in the measured age of a message, whose clock token may be a ping interval old. */
@@ -95,7 +96,8 @@ export class ForwardService {
     // The sender has reported a timeout by now, and its client may have made later writes.
     if (nowMs > deadlineMs)
       throw new RedisError('CLUSTERDOWN the request timed out before it could start');
-    if ('commands' in forwarded) return this.#runCommands(forwarded.commands, forwarded.traits);
+    if ('commands' in forwarded)
+      return this.#runCommands(forwarded.commands, forwarded.traits, deadlineMs);
     const { recordKey, write, w, r, skipsLease } = forwarded;
     if (forwarded.layout < ring.oldest) throw new NotCoordinator();
     replica.observeFlush(recordKey.db, forwarded.flushTimestamp);

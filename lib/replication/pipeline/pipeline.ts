@@ -116,6 +116,7 @@ export class WritePipeline implements RequestListener {
 
   /** The reply stage for a request that has succeeded. */
   reply<T>(request: WriteRequest<T>, value: T): void {
+    if (request.member !== undefined) this.#router.recordSuccess(request);
     this.#release(request);
     if (request.result.isExpected) request.result.confirm();
     else request.result.resolve(value);

@@ -2,6 +2,7 @@
 
 import { NotCoordinator, StoreError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
+import { isPromise } from '../../base/maybe-promise.ts';
 import type { FailedPeerDrain } from '../../cluster/leadership/peer-drain.ts';
 import type { Record } from '../../model/causal/record.ts';
 import { coversDot, emptyVersionVector } from '../../model/causal/version-vector.ts';
@@ -14,7 +15,7 @@ import { RequestBatcher } from '../coordinator/common/request-batcher.ts';
 import type { DigestReads, QuorumRecord } from '../coordinator/reads/digest-reads.ts';
 import type { ElementReads } from '../coordinator/reads/element-reads.ts';
 import type { QuorumReadDeps } from '../coordinator/reads/quorum-read.ts';
-import { isQuorumEnough, readBeforeWrite } from '../coordinator/reads/read-before-write.ts';
+import { countOwnersToRead, readBeforeWrite } from '../coordinator/reads/read-before-write.ts';
 import { repairCorruptRecord } from '../coordinator/writes/record-repair.ts';
 import type { LeafCheckDeps, LeafCheckListener } from './leaf-checks.ts';
 import { LeafCheck } from './leaf-checks.ts';
@@ -66,17 +67,18 @@ export class QuorumLoader {
 
   /** Returns a read quorum that includes this node, or undefined if leaves cannot be relied on. */
   #membersToCheck(key: RecordKey, r: number, grantor: number | undefined): number[] | undefined {
-    const { replica, ring, trees } = this.#deps;
+    const { damage, lastMessages, replica, ring, trees } = this.#deps;
     const owners = ring.ownersOf(key.slot);
     if (key.isElement || !trees.complete || !owners.includes(ring.self)) return undefined;
-    if (!isQuorumEnough(this.#deps, owners)) return undefined;
+    if (isPromise(lastMessages.allDrained) || damage.isPossibleAmong(owners)) return undefined;
     // A large collection is read every time, which keeps its change cursor valid. Without one, any
     // difference would cost a full transfer.
     const { collections } = replica.elements;
     if (!collections.isIdle && collections.countOf(key) >= largeCollectionSize) return undefined;
     let members =
       grantor === undefined || grantor === ring.self ? [ring.self] : [ring.self, grantor];
-    while (members.length < r) {
+    const count = Math.max(r, countOwnersToRead(this.#deps, owners, r));
+    while (members.length < count) {
       const member = ring.nearest(owners, members);
       if (member === undefined) return undefined;
       members = members.length === 1 ? [ring.self, member] : [...members, member];

@@ -13,6 +13,7 @@ import type { System } from '../../base/runtime/interfaces.ts';
 import { maxReroutes } from '../../cluster/leadership/leadership.ts';
 import type { RerouteQueue } from '../../cluster/leadership/reroute-queue.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import { slotCount } from '../../model/ring/slots.ts';
 import type { KeyLocator } from '../../storage/records/record-key.ts';
 import type { LeadershipView, OperationSettings } from '../coordinator/common/deps.ts';
 import { NoResponseError, tooFewReplicasError } from '../coordinator/common/quorum-errors.ts';
@@ -42,6 +43,8 @@ export const noCommonOwnerUp: RedisError = new RedisError(
 export class Router {
   readonly #deps: RouterDeps;
   readonly #executeHere: (request: WriteRequest) => void;
+  /** For each slot, the highest sequence number of an overwrite that has succeeded. */
+  readonly #lastSucceeded = new Float64Array(slotCount);
   #sequence = 0;
 
   constructor(deps: RouterDeps, executeHere: (request: WriteRequest) => void) {
@@ -54,6 +57,19 @@ export class Router {
     request.sequence = this.#sequence;
     if (this.#deps.rerouteQueue.canSend(request)) this.#send(request);
     else this.#sendInOrder(request);
+  }
+
+  recordSuccess({ access, sequence, slots }: WriteRequest): void {
+    if (access !== 'overwrite') return;
+    for (const slot of slots)
+      this.#lastSucceeded[slot] = Math.max(sequence, this.#lastSucceeded[slot] ?? 0);
+  }
+
+  /** Repeating an overwrite is harmless, unless a later one of its connection may have succeeded. */
+  #mayRepeat({ access, sequence, slots }: WriteRequest): boolean {
+    if (access !== 'overwrite') return false;
+    // A write to several slots never overlaps its connection's other commands on the same keys.
+    return slots.length > 1 || (this.#lastSucceeded[slots[0] ?? 0] ?? 0) < sequence;
   }
 
   /** Ends the request's current attempt. */
@@ -73,7 +89,7 @@ export class Router {
     retries.lastError = error;
     const isUnanswered = error instanceof NoResponseError;
     if (isUnanswered && error.mayHaveExecuted) {
-      if (request.access === 'overwrite') retries.uncertainty = error;
+      if (this.#mayRepeat(request)) retries.uncertainty = error;
       else if (!request.isReadOnly) return false;
       this.#sendInOrder(request);
     } else if (hasCode(error, 'busy')) this.#sendInOrder(request);

@@ -35,6 +35,7 @@ export class TransactionRequest<T = unknown> extends WriteRequest<T> {
     );
     this.options = options;
     this.#body = body;
+    if (!this.isExtensible) this.deadlineMs = options.deadlineMs ?? 0;
   }
 
   get r(): number | undefined {

@@ -184,6 +184,8 @@ export interface TransactionOptions<T = unknown> {
   readonly remote?: RemoteTransaction<T> | undefined;
   /** The destination key of a transaction whose other keys are only sources. */
   readonly target?: Buffer | undefined;
+  /** For a forwarded transaction, the monotonic time at which its sender stops waiting. */
+  readonly deadlineMs?: number | undefined;
   /** Produces the result if no reachable node can run the transaction. */
   readonly otherwise?: (() => MaybePromise<T>) | undefined;
 }

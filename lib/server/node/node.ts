@@ -243,7 +243,10 @@ async function start(
   background.start();
   sweeper.start(await loadReclaimedTimestamps(store, databases));
   hints.start();
-  await coordination.start((commands, traits) => dispatch.runForwarded(commands, traits), dispatch);
+  await coordination.start(
+    (commands, traits, deadlineMs) => dispatch.runForwarded(commands, traits, deadlineMs),
+    dispatch,
+  );
 }
 
 /**

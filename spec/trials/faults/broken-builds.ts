@@ -2,6 +2,7 @@
  * Deliberately broken builds that the fault suite must detect. Each is compiled from a copy of lib/
  * with a few edits.
  */
+
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { applyMutant } from '../../sim/apply-mutant.ts';

@@ -23,15 +23,6 @@ interface ReadBeforeWriteDeps {
   readonly terms: TermsView;
 }
 
-/** True if no recent failure requires a read of more than R of these owners. */
-export function isQuorumEnough(
-  { damage, lastMessages, terms }: ReadBeforeWriteDeps,
-  owners: readonly number[],
-): boolean {
-  if (terms.hasRecentStart || lastMessages.hasRecentDisconnect) return false;
-  return !isPromise(lastMessages.allDrained) && !damage.isPossibleAmong(owners);
-}
-
 /** Reads from `preferredR` owners if that many respond, and from at least `r`. */
 export function readBeforeWrite<T>(
   deps: ReadBeforeWriteDeps,
@@ -45,13 +36,23 @@ export function readBeforeWrite<T>(
   if (isPromise(allDrained))
     return allDrained.then(() => readBeforeWrite(deps, recordKey, quorum, read));
   const owners = ring.ownersOf(recordKey.slot);
-  // Suspect owners are left out, because they would block every write until they are marked down.
   const readUpTo = (count: number): MaybePromise<T> => {
     if (count <= r) return read(r);
     const result = read(count);
     // An owner may fail during the read, so retry with one fewer.
     return isPromise(result) ? result.then(undefined, () => readUpTo(count - 1)) : result;
   };
-  const up = owners.filter((owner) => ring.status(owner) === 'up').length;
-  return readUpTo(isQuorumEnough(deps, owners) ? Math.min(up, preferredR) : up);
+  return readUpTo(countOwnersToRead(deps, owners, preferredR));
+}
+
+/** Suspect owners are left out, because they would block every write until they are marked down. */
+export function countOwnersToRead(
+  { damage, lastMessages, ring, terms }: ReadBeforeWriteDeps,
+  owners: readonly number[],
+  preferredR: number,
+): number {
+  let up = 0;
+  for (const owner of owners) if (ring.status(owner) === 'up') up += 1;
+  const isStable = !terms.hasRecentStart && !lastMessages.hasRecentDisconnect;
+  return isStable && !damage.isPossibleAmong(owners) ? Math.min(up, preferredR) : up;
 }
