@@ -12,6 +12,7 @@ import type { WaitTracker } from '../../base/runtime/wait-tracker.ts';
 import type { InFlight } from '../../cluster/leadership/in-flight.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
+import type { LeadershipView } from '../coordinator/common/deps.ts';
 import { Batch, maxBatchSize, nextBatchSize } from './batch.ts';
 import type { LeaseClient } from './leases.ts';
 import type { ClaimSlots, SlotQueueEntry } from './slot-queues.ts';
@@ -23,6 +24,7 @@ import { distinctSlots } from './write-request.ts';
 export interface LeaseSchedulerDeps {
   readonly decisions: InFlight;
   readonly inFlight: InFlight;
+  readonly leadership: Pick<LeadershipView, 'stalledSince'>;
   readonly leases: Pick<LeaseClient, 'acquire'>;
   readonly longWaits: WaitTracker;
   readonly ring: RingView;
@@ -126,15 +128,21 @@ export class LeaseScheduler {
     return [...deferred.map((request) => new QueuedRequest(request, resumeAfter)), ...rest];
   }
 
-  /** Fails a request that needs keys that this node does not own. */
+  /** Fails a request that is stale or needs keys that this node does not own. */
   #mayExecute(request: WriteRequest): boolean {
     const { ring } = this.#deps;
     if (!request.isPending) return false;
-    if (this.#owns(request.recordKeys)) return true;
+    const isStale = this.#isStale(request);
+    if (!isStale && this.#owns(request.recordKeys)) return true;
     // If its declared keys have moved, the request can be routed to a new owner.
     const hasMoved = !request.slots.every((slot) => ring.isOwner(slot));
-    request.fail(hasMoved ? new NotCoordinator() : new RedisError(crossSlotMessage));
+    request.fail(isStale || hasMoved ? new NotCoordinator() : new RedisError(crossSlotMessage));
     return false;
+  }
+
+  /** True if the execute stage would refuse the request's writes (rule: no stale execution). */
+  #isStale({ arrivedAtMs, isExtensible, origin }: WriteRequest): boolean {
+    return (origin === 'peer' || !isExtensible) && this.#deps.leadership.stalledSince(arrivedAtMs);
   }
 
   #owns(recordKeys: readonly RecordKey[]): boolean {
@@ -149,6 +157,7 @@ export class LeaseScheduler {
   async #acquire(batch: Batch): Promise<boolean> {
     const { decisions, inFlight, leases, ring, system } = this.#deps;
     while (batch.requests.some(({ isPending }) => isPending) && this.#owns(batch.recordKeys)) {
+      if (batch.requests.some((request) => this.#isStale(request))) return false;
       // Just after a layout is retired, two nodes may both consider themselves the coordinator.
       if (!ring.isDisputed) {
         const { oldest } = ring;
