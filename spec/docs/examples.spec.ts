@@ -1,4 +1,5 @@
 /** Executes the examples in the README and the manual, and checks the output that they show. */
+
 import { expect } from 'chai';
 import { describeIfInstalled } from '../support/server-process.ts';
 import { blocksOf, expectedLinesOf, pagesIn, stepsOf } from './markdown.ts';

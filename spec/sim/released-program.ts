@@ -1,4 +1,5 @@
 /** Runs release 52c81810 on a simulated machine, for tests of mixed-version rings. */
+
 import { Deferred } from '../../lib/base/maybe-promise.ts';
 import type { Dispatch } from '../../lib/commands/core/dispatch.ts';
 import type { Reply } from '../../lib/redis/resp/reply.ts';

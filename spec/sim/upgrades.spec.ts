@@ -1,4 +1,5 @@
 /** Mixed-version rings: writes during upgrades and downgrades, and capability checks. */
+
 import { expect } from 'chai';
 import { Deferred } from '../../lib/base/maybe-promise.ts';
 import { UpgradeLoad } from '../support/upgrade-load.ts';

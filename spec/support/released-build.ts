@@ -2,6 +2,7 @@
  * Builds an earlier release from the git history, for tests of mixed-version rings. Each release is
  * built once per checkout.
  */
+
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';

@@ -1,4 +1,5 @@
 /** A ring is upgraded from the previous release, one node at a time. The tests run in order. */
+
 import { randomInt } from 'node:crypto';
 import { expect } from 'chai';
 import type { Redis } from 'ioredis';

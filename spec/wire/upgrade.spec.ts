@@ -1,4 +1,5 @@
 /** Tests upgrades from release 5394cea, which cannot share a ring with this build. */
+
 import { expect } from 'chai';
 import { buildRelease, oldestRelease } from '../support/released-build.ts';
 import { RingProcess, until } from '../support/ring-process.ts';

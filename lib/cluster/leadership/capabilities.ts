@@ -15,6 +15,7 @@
  * never heard from is assumed to have the set common to all members. That set is persisted and also
  * sent in pings, because a newly joined node knows nothing about a member that is already down.
  */
+
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { noop } from '../../base/maybe-promise.ts';

@@ -8,6 +8,7 @@
  * A node that has the name of a dead member replaces it. A node that has the name of a live member
  * is rejected.
  */
+
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import type { Deferred, MaybePromise } from '../../base/maybe-promise.ts';

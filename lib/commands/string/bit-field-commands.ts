@@ -15,12 +15,10 @@ import { firstArgumentKey } from '../metadata/command-metadata.ts';
 import type { KeyEvent } from '../notifications/notifier.ts';
 import {
   argument,
-  firstKey,
   OptionReader,
   parseInt64Argument,
   parseIntegerInRange,
 } from '../protocol/arguments.ts';
-import { createCrossShardRejection, noCommonOwnerError } from '../transactions/cross-shard.ts';
 import {
   applyOverflowMode,
   type BitFieldType,
@@ -199,7 +197,7 @@ export const bitFieldCommands: readonly Command[] = [
       'key [GET encoding offset | [OVERFLOW <WRAP | SAT | FAIL>] <SET encoding offset value | ' +
       'INCRBY encoding offset increment> [GET encoding offset | [OVERFLOW <WRAP | SAT | FAIL>] ' +
       '<SET encoding offset value | INCRBY encoding offset increment> ...]]',
-    ...stringEdit(bitfield, createCrossShardRejection(firstKey, noCommonOwnerError('command'))),
+    ...stringEdit(bitfield),
   },
   {
     ...onKey,

@@ -18,7 +18,7 @@ import { bitFieldCommands, setBitInTransaction } from './bit-field-commands.ts';
 import { parseBitOffset } from './bit-offsets.ts';
 import { bitAt, countBits, findBit } from './bit-ranges.ts';
 import { bitopCommands } from './bitop.ts';
-import { stringEdit } from './string-edits.ts';
+import { singleUpdateEdit } from './string-edits.ts';
 
 const invalidBitError = 'ERR bit is not an integer or out of range';
 
@@ -109,7 +109,7 @@ export const bitmapCommands: readonly Command[] = [
     since: '2.2.0',
     summary: 'Sets or clears the bit at offset in the string value stored at key',
     syntax: 'key offset value',
-    ...stringEdit(setbit),
+    ...singleUpdateEdit(setbit),
   },
   {
     ...onKey,

@@ -12,7 +12,7 @@ import { readEach } from '../keyspace/fan-out.ts';
 import { firstArgumentKey, firstTwoArgumentKeys } from '../metadata/command-metadata.ts';
 import { argument, OptionReader, parseClampedInteger } from '../protocol/arguments.ts';
 import { lcsTableBytes, longestCommonSubsequence } from './lcs.ts';
-import { stringEdit } from './string-edits.ts';
+import { singleUpdateEdit } from './string-edits.ts';
 
 const append: Handler = (call, args) =>
   mapResult(
@@ -129,7 +129,7 @@ export const substringCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Append a value to a key',
     syntax: 'key value',
-    ...stringEdit(append),
+    ...singleUpdateEdit(append),
   },
   {
     ...onKey,
@@ -169,7 +169,7 @@ export const substringCommands: readonly Command[] = [
     since: '2.2.0',
     summary: 'Overwrite part of a string at key starting at the specified offset',
     syntax: 'key offset value',
-    ...stringEdit(setrange),
+    ...singleUpdateEdit(setrange),
   },
   {
     ...onKey,

@@ -33,8 +33,6 @@ export interface LeaseSchedulerDeps {
 
 /** Delay before a request tries again for a lease, or for a ring that is not ready. */
 export const lockRetryMs = 20;
-/** While its queue advances, a transaction may wait for this many request timeouts. */
-const queueTimeouts = 2;
 
 const crossSlotMessage =
   'CROSSSLOT no node owns all keys of this transaction or script; use the same {hash ' +
@@ -54,8 +52,7 @@ class QueuedRequest implements SlotQueueEntry {
   }
 
   advance(): void {
-    const { request } = this;
-    if (request.isExtensible && request.isWithin(queueTimeouts)) request.extendDeadline();
+    this.request.onQueueAdvanced();
   }
 
   fail(error: unknown): void {

@@ -105,6 +105,8 @@ export class Locker {
     batch.beganAtMs = system.clock.monotonicMs();
     batch.inFlight = inFlight.begin();
     batch.decisions = decisions.begin();
+    if (batch.beganAtMs - batch.first.sinceMs > lockRetryMs)
+      for (const request of batch.requests) request.onQueueAdvanced();
     longWaits.record('queue', slot, batch.first.sinceMs, batch.beganAtMs);
     this.#onLocked(batch);
   }

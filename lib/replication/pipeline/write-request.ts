@@ -48,6 +48,8 @@ export interface DeadlineDeps {
   readonly system: System;
 }
 
+/** While its queue advances, a transaction may wait for this many request timeouts. */
+const queueTimeouts = 2;
 const noSlots: readonly number[] = [];
 
 export abstract class WriteRequest<T = unknown> implements TimeoutListener {
@@ -168,6 +170,10 @@ export abstract class WriteRequest<T = unknown> implements TimeoutListener {
     const { settings, system } = this.#deps;
     const deadlineMs = system.clock.monotonicMs() + settings().timeoutMs + extraMs;
     this.deadlineMs = Math.max(this.deadlineMs, deadlineMs);
+  }
+
+  onQueueAdvanced(): void {
+    if (this.isExtensible && this.isWithin(queueTimeouts)) this.extendDeadline();
   }
 
   /** True if the request was admitted less than this many timeouts ago. */

@@ -2,6 +2,7 @@
  * A harness of simulated machines that run only the bootstrap and membership code. Each has its own
  * disk and can be crashed and restarted. The nodes own partitions but store no user data.
  */
+
 import { runWithCallbacks } from '../../../lib/base/maybe-promise.ts';
 import type { System } from '../../../lib/base/runtime/interfaces.ts';
 import type { Member } from '../../../lib/cluster/gossip/member.ts';

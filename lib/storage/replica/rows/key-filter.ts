@@ -14,6 +14,7 @@
  * entries are obsolete (`needsRebuild`); otherwise short-lived keys would grow the filter without
  * bound.
  */
+
 import { assert } from '../../../base/assert.ts';
 import type { HashLocation } from './record-observer.ts';
 

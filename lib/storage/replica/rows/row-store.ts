@@ -5,6 +5,7 @@
  * An operation on a large row waits for the previous version to commit. Otherwise a hundred small
  * updates would queue a hundred copies of the row and delay all other writes.
  */
+
 import { copyUnlessLarge, emptyBytes, maxBorrowedBytes } from '../../../base/bytes.ts';
 import { heartbeatMinItems } from '../../../base/heartbeat-thresholds.ts';
 import type { Hash64 } from '../../../base/keyed-hash.ts';
