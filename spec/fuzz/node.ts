@@ -3,16 +3,19 @@
  * that are returned to the peer (`cluster/transport/inbound-link.ts`); any other error would crash
  * the process.
  */
+
 import { CodecError } from '../../lib/base/byte-reader.ts';
 import { RedisError, StoreError } from '../../lib/base/errors.ts';
 import { runWithCallbacks } from '../../lib/base/maybe-promise.ts';
 import type { PeerRequestHandler } from '../../lib/cluster/transport/transport.ts';
 import { coordinatorKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
+import { pipelineKinds } from '../../lib/replication/pipeline/peer-kinds.ts';
+import { transactionKinds } from '../../lib/replication/transactions/peer-kinds.ts';
 import { nodeIdOf, ReplicationHarness } from '../replication/coordinator/replication-harness.ts';
 import { randomStream } from '../sim/seeded-random.ts';
 import type { FuzzFailure } from './decoder-checks.ts';
 import { generateFuzzInput } from './inputs.ts';
-import { peerTargets } from './peer-targets.ts';
+import { targets } from './targets.ts';
 
 /** Maps each request kind to the fuzz target that provides its corpus. */
 const bodies: readonly (readonly [kind: number, target: string])[] = [
@@ -20,7 +23,10 @@ const bodies: readonly (readonly [kind: number, target: string])[] = [
   [coordinatorKinds.hint, 'hint'],
   [coordinatorKinds.read, 'read'],
   [coordinatorKinds.explain, 'read'],
-  [coordinatorKinds.forward, 'forward'],
+  [pipelineKinds.forward, 'forward'],
+  [pipelineKinds.checkLeaves, 'leaf checks'],
+  [pipelineKinds.commit, 'commits'],
+  [transactionKinds.handOffPop, 'pop'],
   [coordinatorKinds.scan, 'scan'],
   [coordinatorKinds.count, 'scan'],
   [coordinatorKinds.randomKey, 'scan'],
@@ -43,7 +49,7 @@ export async function fuzzNode(seed: number): Promise<FuzzFailure | undefined> {
   deps.replica.observeFlush = () => undefined;
   for (let left = requestsPerNode; left > 0; left -= 1) {
     const [kind, name] = random.pick(bodies);
-    const target = peerTargets.find((candidate) => candidate.name === name);
+    const target = targets.find((candidate) => candidate.name === name);
     const handler = handlers.get(kind);
     if (target === undefined || handler === undefined)
       throw new Error(`no handler or fuzz target for request kind ${kind}`);

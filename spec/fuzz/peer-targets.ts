@@ -47,17 +47,13 @@ import {
   writeLargeLeafMarker,
   writeLeafSummary,
 } from '../../lib/replication/antientropy/sync-messages.ts';
-import type { UpdateResult } from '../../lib/replication/coordinator/common/coordinator.ts';
 import {
   decodeHint,
   decodeReplicate,
-  decodeReplicateAll,
   decodeReplicateResponse,
   encodeHint,
   encodeReplicate,
   encodeReplicateResponse,
-  type ReplicateRequest,
-  writeReplicateRequest,
 } from '../../lib/replication/coordinator/common/replicate-messages.ts';
 import {
   type DigestComparison,
@@ -77,15 +73,6 @@ import {
   encodeScanPage,
 } from '../../lib/replication/coordinator/ring-scan.ts';
 import {
-  decodeForward,
-  decodeUpdateResult,
-  decodeVersionVector,
-  encodeForward,
-  encodeUpdateResult,
-  encodeVersionVector,
-  type ForwardedWrite,
-} from '../../lib/replication/coordinator/writes/forward-messages.ts';
-import {
   decodeTransferPage,
   decodeTransferRequest,
   encodeTransferPage,
@@ -99,9 +86,7 @@ import {
   records,
   sampleRecord,
   sampleRecordKey,
-  sampleVersionVector,
   updates,
-  vectors,
 } from './samples.ts';
 import { codecTarget, type DecodedStream, type FuzzTarget, streamTarget } from './target.ts';
 
@@ -130,19 +115,6 @@ function framesOf(count: number, bodyBytes = 1): Buffer {
   }
   return Buffer.concat(writer.take());
 }
-
-const forwarded: readonly ForwardedWrite[] = [
-  ...updates.map((update) => ({ op: 'update', update, context: vectors[1] }) as const),
-  { op: 'update', update: { kind: 'delete' }, context: undefined },
-  {
-    op: 'put',
-    request: { context: sampleVersionVector(2), value: Buffer.from('v'), expireAtMs: 9, w: 2 },
-  },
-  {
-    op: 'put',
-    request: { context: sampleVersionVector(1), value: undefined, expireAtMs: 0, w: 2 },
-  },
-];
 
 const readReplies: readonly ReadResponse[] = [
   { kind: 'nothing' },
@@ -232,18 +204,6 @@ function comparisonsOf(count: number): readonly DigestComparison[] {
   }));
 }
 
-/** The record bytes can be arbitrary, because the request decoder does not parse them. */
-function replicateRequest(): ReplicateRequest {
-  return { ...header, flags: 1, bytes: Buffer.from('a record') };
-}
-
-function encodeReplicateBatch(requests: readonly ReplicateRequest[]): Buffer {
-  const body = new ByteWriter(100);
-  for (const request of requests)
-    writeReplicateRequest(body, request, request.flags, request.bytes);
-  return body.finish();
-}
-
 export const peerTargets: readonly FuzzTarget[] = [
   {
     name: 'ping',
@@ -278,13 +238,6 @@ export const peerTargets: readonly FuzzTarget[] = [
       const { bytes, ...message } = decodeReplicate(body);
       return { ...message, record: decodeRecord(bytes) };
     },
-    errors: keyedMessageErrors,
-  }),
-  codecTarget('replicateAll', {
-    values: [[], generateArray(2, replicateRequest)],
-    write: encodeReplicateBatch,
-    read: decodeReplicateAll,
-    sized: (count) => generateArray(count, replicateRequest),
     errors: keyedMessageErrors,
   }),
   codecTarget('replicated', {
@@ -322,29 +275,6 @@ export const peerTargets: readonly FuzzTarget[] = [
     values: readReplies,
     write: encodeReadResponse,
     read: decodeReadResponse,
-  }),
-  codecTarget('forward', {
-    values: forwarded.map((write) => ({
-      ...{ ...header, options: { timeoutMs: 450, w: 2, r: 3 }, write },
-    })),
-    write: (message) => encodeForward(message, message.options, message.write),
-    read: decodeForward,
-    errors: keyedMessageErrors,
-  }),
-  codecTarget('result of an update', {
-    values: [undefined, { expireAtMs: 5, bytes: Buffer.from('value') }].map(
-      (before): UpdateResult => ({
-        ...{ applied: true, before, after: before, vv: sampleVersionVector(2) },
-      }),
-    ),
-    write: encodeUpdateResult,
-    read: decodeUpdateResult,
-  }),
-  codecTarget('version vector', {
-    values: vectors,
-    write: encodeVersionVector,
-    read: decodeVersionVector,
-    sized: sampleVersionVector,
   }),
   codecTarget<ReturnType<typeof decodeBatch>>('batch', {
     values: [batchOf(1), batchOf(20), { ...batchOf(2), reportsReads: true }],

@@ -6,11 +6,13 @@ import { clientTargets } from './client-targets.ts';
 import { diskTargets } from './disk-targets.ts';
 import { memberTargets } from './member-targets.ts';
 import { peerTargets } from './peer-targets.ts';
+import { pipelineTargets } from './pipeline-targets.ts';
 import type { FuzzTarget } from './target.ts';
 
 export const targets: readonly FuzzTarget[] = [
   ...clientTargets,
   ...peerTargets,
+  ...pipelineTargets,
   ...memberTargets,
   ...diskTargets,
 ];

@@ -56,7 +56,7 @@ export class MemoryCoordinator implements Coordinator {
   readonly recordedOptions: {
     readonly r?: number;
     readonly w?: number;
-    readonly context?: VersionVector;
+    readonly context?: VersionVector | undefined;
   }[] = [];
   readonly #records = new Map<number, Map<string, Record>>();
   readonly #clock = new HybridClock(0);
@@ -110,14 +110,6 @@ export class MemoryCoordinator implements Coordinator {
       const decision = executePut(this.#current(db, ownedKey), { ...request, value }, 100);
       return this.#store(db, ownedKey, decision).vv;
     });
-  }
-
-  exclusive<T>(
-    _db: number,
-    _keys: readonly Buffer[],
-    body: (inside: Coordinator) => MaybePromise<T>,
-  ): MaybePromise<T> {
-    return body(this);
   }
 
   /** Asserts that the caller requests no more keys per page than a busy ring can return in time. */

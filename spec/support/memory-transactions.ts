@@ -31,10 +31,6 @@ export class MemoryTransactions implements TransactionManager {
   runs = 0;
   /** Treats every transaction as cross-shard, as can happen in a ring with more than N members. */
   isCrossShard = false;
-  /**
-   * If set, the next transaction calls this hook and is rerouted as if its keys had changed owners.
-   */
-  onOwnersChange: (() => void) | undefined;
   readonly #data: MemoryCoordinator;
   readonly #wallMs: () => number;
 

@@ -1,5 +1,4 @@
 import { expect } from 'chai';
-import { peerErrorTexts } from '../../../lib/base/error-codes.ts';
 import { Deferred } from '../../../lib/base/maybe-promise.ts';
 import { RerouteQueue, type RerouteTicket } from '../../../lib/cluster/leadership/reroute-queue.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
@@ -9,36 +8,38 @@ const timeoutMs = 5000;
 function createHarness() {
   const time = new VirtualTime(1);
   const ring = { coordinator: 1 as number | undefined, layout: 1, isFilledSoon: true };
-  const own = { isChanging: false, isWaking: false };
+  const own = { isChanging: false };
   const queue = new RerouteQueue({
     system: time.system(),
     coordinatorOf: () => ring.coordinator,
     layout: () => ring.layout,
     expectsCoordinator: () => ring.isFilledSoon,
     isChanging: () => own.isChanging,
-    isResuming: () => own.isWaking,
     timeoutMs: () => timeoutMs,
   });
   const released: unknown[] = [];
   const wait = (ticket: RerouteTicket): void =>
-    queue.waitToSend(ticket).listen(
-      () => released.push(ticket.number),
-      (error) => released.push((error as Error).message),
-    );
+    queue.enqueue(ticket, (isInTime) => released.push(isInTime ? ticket.sequence : 'timed out'));
+  let sequence = 0;
+  const ticketFor = (slots: readonly number[]): RerouteTicket => {
+    sequence += 1;
+    return { sequence, slots, sinceMs: time.system().clock.monotonicMs() };
+  };
   const send = (ticket: RerouteTicket): Deferred<void> => {
     const reply = new Deferred<void>();
-    queue.track(ticket, reply);
+    queue.begin(ticket);
+    void reply.then(() => queue.end(ticket));
     return reply;
   };
-  return { time, ring, own, queue, released, wait, send };
+  return { time, ring, own, queue, released, wait, send, ticketFor };
 }
 
 describe('RerouteQueue', () => {
   for (const what of ['coordinator', 'layout'] as const) {
     it(`allows concurrent requests on a slot only while its ${what} is unchanged`, () => {
-      const { ring, queue, send } = createHarness();
-      const reply = send(queue.ticket([7]));
-      const admits = (slot: number): boolean => queue.canSend(queue.ticket([slot]));
+      const { ring, queue, send, ticketFor } = createHarness();
+      const reply = send(ticketFor([7]));
+      const admits = (slot: number): boolean => queue.canSend(ticketFor([slot]));
       expect(admits(7)).to.equal(true);
       ring[what] = 2;
       expect([admits(7), admits(8)]).to.deep.equal([false, true]);
@@ -47,19 +48,16 @@ describe('RerouteQueue', () => {
     });
   }
 
-  it('holds writes during any leadership change, but batches only after a process pause', () => {
-    const { own, queue } = createHarness();
-    const admitted = () =>
-      (['write', 'batch'] as const).filter((kind) => queue.canSend(queue.ticket([7], kind)));
+  it('holds requests during a leadership change', () => {
+    const { own, queue, ticketFor } = createHarness();
+    expect(queue.canSend(ticketFor([7]))).to.equal(true);
     own.isChanging = true;
-    expect(admitted()).to.deep.equal(['batch']);
-    own.isWaking = true;
-    expect(admitted()).to.deep.equal([]);
+    expect(queue.canSend(ticketFor([7]))).to.equal(false);
   });
 
   it('releases requests in arrival order, regardless of which was rejected first', async () => {
-    const { time, queue, released, wait, send } = createHarness();
-    const [first, second] = [queue.ticket([7]), queue.ticket([7])];
+    const { time, released, wait, send, ticketFor } = createHarness();
+    const [first, second] = [ticketFor([7]), ticketFor([7])];
     const reply = send(first);
     wait(second);
     await time.advance(100);
@@ -67,15 +65,15 @@ describe('RerouteQueue', () => {
     reply.resolve();
     wait(first);
     await time.advance(100);
-    expect(released).to.deep.equal([first.number, second.number]);
+    expect(released).to.deep.equal([first.sequence, second.sequence]);
   });
 
   it('holds a request only if it shares a slot with an earlier waiting request', async () => {
-    const { time, queue, released, wait, send } = createHarness();
-    send(queue.ticket([7]));
-    const earlier = queue.ticket([8]);
-    wait(queue.ticket([7, 8]));
-    const later = [8, 9].map((slot) => queue.ticket([slot]));
+    const { time, queue, released, wait, send, ticketFor } = createHarness();
+    send(ticketFor([7]));
+    const earlier = ticketFor([8]);
+    wait(ticketFor([7, 8]));
+    const later = [8, 9].map((slot) => ticketFor([slot]));
     expect([earlier, ...later].map((ticket) => queue.canSend(ticket))).to.deep.equal([
       true,
       false,
@@ -83,18 +81,18 @@ describe('RerouteQueue', () => {
     ]);
     for (const ticket of later) wait(ticket);
     await time.advance(100);
-    expect(released).to.deep.equal([later[1]?.number]);
+    expect(released).to.deep.equal([later[1]?.sequence]);
   });
 
   it('holds a request for an expected coordinator only until the request times out', async () => {
-    const { time, ring, queue, released, wait } = createHarness();
+    const { time, ring, queue, released, wait, ticketFor } = createHarness();
     ring.coordinator = undefined;
-    wait(queue.ticket([7]));
+    wait(ticketFor([7]));
     await time.advance(timeoutMs - 100);
     expect(released).to.deep.equal([]);
     await time.advance(200);
-    expect(released).to.deep.equal([peerErrorTexts.notCoordinator]);
+    expect(released).to.deep.equal(['timed out']);
     ring.isFilledSoon = false;
-    expect(queue.canSend(queue.ticket([7]))).to.equal(true);
+    expect(queue.canSend(ticketFor([7]))).to.equal(true);
   });
 });

@@ -179,21 +179,14 @@ describe('EXEC in a multi-node ring', () => {
     expect(pair.peers).to.deep.equal([]);
   });
 
-  it('runs locally without locks when the keys have no common coordinator', async () => {
+  it('runs locally when the keys have no common coordinator', async () => {
     const pair = new TwoNodeRing('p');
-    let locks = 0;
-    const { coordinator } = pair.home;
-    const exclusive = coordinator.exclusive.bind(coordinator);
-    coordinator.exclusive = (db, keys, body) => {
-      locks += 1;
-      return exclusive(db, keys, body);
-    };
     await pair.run('watch h');
     expect(await pair.exec('SET p 1', 'SET h 1', 'GET p')).to.deep.equal(['+OK', '+OK', '1']);
     await pair.run('watch h');
     await pair.home.run(pair.home.connect(), 'SET h 2');
     expect(await pair.exec('SET p 2')).to.equal('*nil');
-    expect([pair.peers, locks]).to.deep.equal([[], 0]);
+    expect(pair.peers).to.deep.equal([]);
   });
 
   const localCommands = [
@@ -235,34 +228,12 @@ describe('EXEC in a multi-node ring', () => {
     });
   }
 
-  it('returns UNCERTAIN when the reply from the coordinator cannot be decoded', async () => {
-    const pair = new TwoNodeRing('p');
-    pair.home.delegate = () => Buffer.of(99);
-    expect(await pair.exec('SET p v')).to.match(/^-UNCERTAIN the reply .* cannot be read/);
-  });
-
   it('returns UNCERTAIN for the whole forwarded transaction when one write is uncertain', async () => {
     const pair = new TwoNodeRing('p');
     pair.home.coordinator.keyErrors.set('p', new RedisError('UNCERTAIN acknowledged by 1 of 2'));
     expect(await pair.exec('SET p v')).to.equal('-UNCERTAIN acknowledged by 1 of 2');
     expect(pair.peers).to.deep.equal(['n2']);
   });
-});
-
-describe('a request routed to the local node', () => {
-  for (const [what, reply] of [
-    ['EXEC', [1]],
-    ['MSETNX', 1],
-  ] as const) {
-    it(`forwards ${what} to the new coordinator if ownership changes before it starts`, async () => {
-      const pair = new TwoNodeRing();
-      const { units, coordinator } = pair.home;
-      units.onOwnersChange = () => coordinator.coordinators.set('p', 'n2');
-      const result = what === 'EXEC' ? pair.exec('INCR p') : pair.run('MSETNX p 1');
-      expect(await result).to.deep.equal(reply);
-      expect(pair.peers).to.deep.equal(['n2']);
-    });
-  }
 });
 
 describe('MSETNX in a multi-node ring', () => {

@@ -1,9 +1,6 @@
 import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
-import { andThen } from '../../../lib/base/maybe-promise.ts';
 import { largeRequestArguments } from '../../../lib/commands/metadata/command-metadata.ts';
-import type { Reply } from '../../../lib/redis/resp/reply.ts';
-import type { Coordinator } from '../../../lib/replication/coordinator/common/coordinator.ts';
 import { FakeNode, toPlainReply } from '../../support/fake-node.ts';
 
 const count = 2 * largeRequestArguments + 100;
@@ -129,35 +126,4 @@ describe('multi-key requests with thousands of keys', () => {
     const replies = await frame.run(session, 'exec');
     expect(replies).to.deep.equal(['+OK', '+OK', `${last}!`, count, null]);
   });
-
-  for (const command of ['msetnx', 'exec']) {
-    it(`keeps the keys locked until ${command} has started its last write, in a ring with older nodes`, async () => {
-      const frame = new FakeNode();
-      frame.units.isCrossShard = true;
-      frame.deps.cluster.members.allSupport = () => false;
-      const session = frame.connect();
-      const exclusive: Coordinator['exclusive'] = frame.coordinator.exclusive.bind(
-        frame.coordinator,
-      );
-      let requestsAtUnlock = 0;
-      frame.coordinator.exclusive = (db, lockedKeys, body) =>
-        exclusive(db, lockedKeys, (inside) =>
-          andThen(body(inside), (outcome) => {
-            requestsAtUnlock = frame.coordinator.recordedOptions.length;
-            return outcome;
-          }),
-        );
-      if (command === 'exec') {
-        frame.runSync(session, 'multi');
-        frame.runSync(session, 'mset', ...pairs);
-      }
-      const reply: Reply = await frame.start(
-        session,
-        command,
-        ...(command === 'exec' ? [] : pairs),
-      );
-      expect(toPlainReply(reply)).to.deep.equal(command === 'exec' ? ['+OK'] : 1);
-      expect(requestsAtUnlock).to.equal(command === 'exec' ? count : 2 * count);
-    });
-  }
 });

@@ -37,14 +37,14 @@ describe('ExpiryBarrier', () => {
     }
   });
 
-  it('waits until none of several values has expired within the clock skew', async () => {
-    expect(
-      barrier.waitUntilUnambiguous([valueWithTtl(0), valueWithTtl(1), valueWithTtl(-skewMs)]),
-    ).to.equal(time.wallMs());
-    const values = [valueWithTtl(-3), valueWithTtl(3)];
-    const moment = Promise.resolve(barrier.waitUntilUnambiguous(values));
-    await time.advance(20);
-    // After 2 ms the first value has expired everywhere, and the second has 1 ms left.
-    expect(await moment).to.equal((values[1]?.expireAtMs ?? 0) - 1);
+  it('delays a transaction only for a value that has expired within the clock skew', async () => {
+    const waitFor = (ttlMs: number) =>
+      barrier.waitIfAmbiguous(valueWithTtl(ttlMs).expireAtMs, time.wallMs());
+    for (const ttlMs of [0, 1, -skewMs]) expect(waitFor(ttlMs)).to.equal(undefined);
+    const wait = waitFor(-3);
+    await time.advance(1);
+    expect(wait?.pending).to.equal(true);
+    await time.advance(1);
+    expect(wait?.pending).to.equal(false);
   });
 });

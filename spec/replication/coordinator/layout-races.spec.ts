@@ -1,17 +1,21 @@
 /** Requests that race with a layout change. Each test fixes the order of the events. */
+
 import { expect } from 'chai';
-import { RedisError } from '../../../lib/base/errors.ts';
+import { peerErrorTexts } from '../../../lib/base/error-codes.ts';
 import { Deferred } from '../../../lib/base/maybe-promise.ts';
-import type { PeerRequest } from '../../../lib/cluster/transport/transport.ts';
 import { plainSibling } from '../../../lib/model/causal/record.ts';
-import { SlotLocks } from '../../../lib/replication/coordinator/common/slot-locks.ts';
 import { scanRing } from '../../../lib/replication/coordinator/ring-scan.ts';
-import { encodeForward } from '../../../lib/replication/coordinator/writes/forward-messages.ts';
-import { ForwardService } from '../../../lib/replication/coordinator/writes/forward-service.ts';
 import { Replication } from '../../../lib/replication/coordinator/writes/replication.ts';
 import type { RecordKey } from '../../../lib/storage/records/record-key.ts';
 import { captureError } from '../../contract/storage-contract.ts';
 import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
+import {
+  executeOn,
+  increment,
+  outcomeOf,
+  ownersOf,
+  storedValue,
+} from '../pipeline/pipeline-harness.ts';
 import {
   joinChange,
   nodeIdOf,
@@ -46,27 +50,19 @@ describe('during a layout change', () => {
   }
 
   it('a transaction waits for an earlier write that the change has delayed', async () => {
-    const { deps, operations } = harness.node('a');
     const recordKey = recordKeyOf('counter');
+    const { key } = recordKey;
+    const [{ deps, operations }] = ownersOf(harness, recordKey);
     let isDisputed = true;
     Object.defineProperty(deps.ring, 'isDisputed', { get: () => isDisputed });
-    deps.ring.isDisputedFor = () => isDisputed;
-    const changed = new Deferred<void>();
-    deps.ring.nextChange = () => changed;
-    const write = operations.update(
-      recordKey,
-      { kind: 'increment', by: 1n },
-      { w: 1, r: 1 },
-      undefined,
-    );
-    const mayStart = new Deferred<void>();
-    mayStart.resolveWith(() => operations.settled([recordKey]));
+    void operations.coordinator.update(0, key, increment);
     await harness.time.advance(50);
-    expect(mayStart.pending).to.equal(true);
+    expect(await storedValue(harness, recordKey)).to.equal(undefined);
     isDisputed = false;
-    changed.resolve();
-    await harness.time.run(write);
-    expect(mayStart.pending).to.equal(false);
+    const read = operations.transactions.run({ keys: [{ db: 0, key }] }, (txn) =>
+      txn.once(() => txn.coordinator.read(0, key))?.bytes.toString(),
+    );
+    expect(await harness.time.run(read)).to.equal('1');
   });
 
   it('a fallback that becomes an owner stores its write instead of sending it to itself', async () => {
@@ -95,24 +91,14 @@ describe('during a layout change', () => {
     expect(left).to.have.length(0);
   });
 
-  it('a forwarded write is refused if its layout cannot be fetched', async () => {
-    const { deps, operations } = harness.node('a');
-    const catchUp = (): never => {
-      throw new Error('the link is down');
-    };
-    const service = new ForwardService({ ...deps, catchUp }, operations, new SlotLocks());
-    const body = encodeForward(
-      { recordKey: recordKeyOf('key'), layout: deps.ring.version + 1, flushTimestamp: 0 },
-      { timeoutMs: 1000, w: 2, r: 2 },
-      { op: 'update', update: { kind: 'delete' }, context: undefined },
-    );
-    const execute = async () =>
-      service.execute({ from: nodeIdOf('b'), ageMs: 0, body } as PeerRequest);
-    const error = await harness.time.run(captureError(execute()));
-    expect(error)
-      .to.be.instanceOf(RedisError)
-      .with.property('message')
-      .that.matches(/^CLUSTERDOWN .*layout/);
+  it('a forwarded write is refused if it was routed with a retired layout', async () => {
+    const recordKey = recordKeyOf('key');
+    const layout = harness.node('a').deps.ring.oldest;
+    await harness.adopt(harness.next(joinChange('d')));
+    await harness.until(() => harness.isStable());
+    const [node] = ownersOf(harness, recordKey);
+    const outcome = outcomeOf(() => executeOn(node, recordKey, increment, { layout }));
+    expect(await harness.time.run(outcome)).to.equal(peerErrorTexts.notCoordinator);
   });
 
   it('a restarted scan keeps its original deadline', async () => {

@@ -6,7 +6,7 @@
 
 import { emptyBytes } from '../../../lib/base/bytes.ts';
 import { RedisError, StoreError } from '../../../lib/base/errors.ts';
-import { Deferred, runWithCallbacks } from '../../../lib/base/maybe-promise.ts';
+import { Deferred, noop, runWithCallbacks } from '../../../lib/base/maybe-promise.ts';
 import { AdmissionController } from '../../../lib/base/runtime/admission-controller.ts';
 import { WaitTracker } from '../../../lib/base/runtime/wait-tracker.ts';
 import type { Member } from '../../../lib/cluster/gossip/member.ts';
@@ -32,19 +32,16 @@ import { DamageTracker } from '../../../lib/replication/coordinator/common/damag
 import type { OperationSettings } from '../../../lib/replication/coordinator/common/deps.ts';
 import { ExpiryBarrier } from '../../../lib/replication/coordinator/common/expiry-barrier.ts';
 import { OperationCounts } from '../../../lib/replication/coordinator/common/operation-counts.ts';
-import { SlotLocks } from '../../../lib/replication/coordinator/common/slot-locks.ts';
 import { Throttle } from '../../../lib/replication/coordinator/common/throttle.ts';
 import { TimeoutQueue } from '../../../lib/replication/coordinator/common/timeout-queue.ts';
 import { UnreplicatedTransactions } from '../../../lib/replication/coordinator/common/unreplicated-transactions.ts';
-import { PeerService } from '../../../lib/replication/coordinator/peer-service.ts';
-import { DigestReads } from '../../../lib/replication/coordinator/reads/digest-reads.ts';
-import { ElementReads } from '../../../lib/replication/coordinator/reads/element-reads.ts';
 import type { RingCoordinatorDeps } from '../../../lib/replication/coordinator/ring-coordinator.ts';
-import { WriteCoordinator } from '../../../lib/replication/coordinator/writes/write-coordinator.ts';
 import { HintedHandoff } from '../../../lib/replication/handoff/hinted-handoff.ts';
 import { PartitionBootstrap } from '../../../lib/replication/handoff/partition-bootstrap.ts';
 import { PartitionCleanup } from '../../../lib/replication/handoff/partition-cleanup.ts';
 import { TransferService } from '../../../lib/replication/handoff/transfer-service.ts';
+import type { RunCommands } from '../../../lib/replication/pipeline/forward-service.ts';
+import { Operations } from '../../../lib/server/node/operations.ts';
 import { KeyLocator, type RecordKey } from '../../../lib/storage/records/record-key.ts';
 import { RecordPages } from '../../../lib/storage/replica/record-pages.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
@@ -195,7 +192,9 @@ export class ReplicationTestNode {
   readonly bootstrap: PartitionBootstrap;
   readonly offload: PartitionCleanup;
   readonly handoff: HintedHandoff;
-  readonly operations: WriteCoordinator;
+  readonly operations: Operations;
+  /** Executes forwarded commands. By default it echoes them. */
+  runCommands: RunCommands = (commands) => commands;
   readonly handlers = new Map<number, PeerRequestHandler>();
 
   constructor(
@@ -258,7 +257,7 @@ export class ReplicationTestNode {
       settings: () => settings,
       background: new AdmissionController(system),
       longWaits,
-      throttle: new Throttle(system.clock, {
+      throttle: new Throttle(system, {
         max: 100,
         deadlineMs: () => 500,
         inFlight,
@@ -266,6 +265,7 @@ export class ReplicationTestNode {
       }),
       inFlight,
       decisions: new InFlight(),
+      forwardedTransactions: new InFlight(),
       unreplicated: new UnreplicatedTransactions(),
       expiries: new ExpiryBarrier(system, () => harness.skewMs),
       damage: new DamageTracker(replicaHarness.store),
@@ -289,7 +289,6 @@ export class ReplicationTestNode {
         layout: () => this.deps.ring.oldest,
         expectsCoordinator: () => false,
         isChanging: () => this.deps.leadership.isChanging,
-        isResuming: () => false,
         timeoutMs: () => 500,
       }),
       hedge: new TimeoutQueue(system, () => 80),
@@ -311,14 +310,8 @@ export class ReplicationTestNode {
       heldByAll: async () => new Set(),
     });
     this.handoff = new HintedHandoff(this.deps, () => false);
-    const checkAllowed = (): void => undefined;
-    this.operations = new WriteCoordinator(
-      this.deps,
-      new DigestReads(this.deps),
-      new ElementReads(this.deps),
-      new SlotLocks(),
-    );
-    new PeerService(this.deps, this.operations, new SlotLocks(), { checkAllowed }).start();
+    this.operations = new Operations(this.deps, { topology, ownSlots: undefined, checkPeer: noop });
+    this.operations.start((...request) => this.runCommands(...request));
     new TransferService(this.deps, {
       mayHaveStaleDisk: () => false,
       barrier: () => undefined,

@@ -5,8 +5,8 @@ import { InFlight } from '../../../lib/cluster/leadership/in-flight.ts';
 import { Throttle } from '../../../lib/replication/coordinator/common/throttle.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 
-const createThrottle = (max: number): Throttle => {
-  return new Throttle(new VirtualTime(1).system().clock, {
+const createThrottle = (max: number, time = new VirtualTime(1)): Throttle => {
+  return new Throttle(time.system(), {
     max,
     deadlineMs: () => 500,
     inFlight: new InFlight(),
@@ -20,7 +20,7 @@ const createThrottle = (max: number): Throttle => {
  */
 async function measureConcurrency(latencyMs: (open: number) => number): Promise<number> {
   const time = new VirtualTime(1);
-  const throttle = new Throttle(time.system().clock, {
+  const throttle = new Throttle(time.system(), {
     max: 500,
     deadlineMs: () => 500,
     inFlight: new InFlight(),
@@ -68,12 +68,6 @@ describe('Throttle', () => {
     work.get('b')?.resolve('of b');
     expect(started).to.deep.equal(['a', 'b', 'c']);
     work.get('a')?.reject(new Error('a failed'));
-    expect(started, 'in the tick in which the failed operation may be rerouted').to.deep.equal([
-      'a',
-      'b',
-      'c',
-    ]);
-    await Promise.resolve();
     expect(started).to.deep.equal(['a', 'b', 'c', 'd']);
     for (const result of work.values()) result.resolve('later');
     expect(throttle.isFull).to.equal(false);
@@ -109,16 +103,44 @@ describe('Throttle', () => {
   });
 });
 
-describe('requeued operations in the throttle', () => {
-  it('are admitted in their original order, ahead of new operations', () => {
+describe('a full throttle', () => {
+  /** Submits 200 operations that end only when the test releases them. */
+  function fill(max: number) {
+    const time = new VirtualTime(1);
+    const throttle = createThrottle(max, time);
+    const started: number[] = [];
+    for (let at = 0; at < 200; at += 1) {
+      if (throttle.tryAcquire()) started.push(at);
+      else throttle.enqueue(0, () => started.push(at));
+    }
+    return { time, throttle, started };
+  }
+
+  it('admits more operations in order while none completes, up to its maximum', async () => {
+    const { time, started } = fill(100);
+    expect(started).to.have.length(32);
+    await time.advance(5000);
+    expect(started).to.deep.equal(Array.from({ length: 100 }, (_, at) => at));
+  });
+
+  it('keeps its limit while slow operations complete', async () => {
+    const { time, throttle, started } = fill(100);
+    for (let completed = 1; completed <= 20; completed += 1) {
+      await time.advance(20);
+      throttle.release(400);
+      expect(started).to.have.length(32 + completed);
+    }
+  });
+
+  it('does not let a new operation overtake queued ones when capacity appears', () => {
     const throttle = createThrottle(1);
-    const open = new Deferred<void>();
-    void throttle.run(0, () => open);
-    const order: string[] = [];
-    throttle.admission(0).then(() => order.push('new'));
-    for (const number of [2, 3, 1])
-      throttle.admission(0, number).then(() => order.push(`${number}`));
-    open.resolve();
-    expect(order).to.deep.equal(['1', '2', '3', 'new']);
+    const admitted = [throttle.tryAcquire()];
+    throttle.enqueue(0, () => {
+      throttle.release(0);
+      admitted.push(throttle.tryAcquire());
+    });
+    throttle.enqueue(0, () => admitted.push(true));
+    throttle.release(0);
+    expect(admitted).to.deep.equal([true, false, true]);
   });
 });

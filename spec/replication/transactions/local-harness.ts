@@ -1,31 +1,68 @@
 /** A harness for single-node transactions, on a real replica with a simulated disk. */
+
 import { emptyBytes } from '../../../lib/base/bytes.ts';
 import { type MaybePromise, noop } from '../../../lib/base/maybe-promise.ts';
 import type { Coordinator } from '../../../lib/replication/coordinator/common/coordinator.ts';
 import { OperationCounts } from '../../../lib/replication/coordinator/common/operation-counts.ts';
-import { SlotLocks } from '../../../lib/replication/coordinator/common/slot-locks.ts';
 import { LocalCoordinator } from '../../../lib/replication/coordinator/local-coordinator.ts';
-import { LocalTransactionManager } from '../../../lib/replication/transactions/local-transaction-manager.ts';
+import type { RingCoordinatorDeps } from '../../../lib/replication/coordinator/ring-coordinator.ts';
+import { createPipeline } from '../../../lib/replication/pipeline/create-pipeline.ts';
+import type { Forwarder } from '../../../lib/replication/pipeline/forwarder.ts';
+import { LockTable } from '../../../lib/replication/pipeline/lock-table.ts';
+import { NodeCoordinator } from '../../../lib/replication/pipeline/node-coordinator.ts';
+import type { WritePipeline } from '../../../lib/replication/pipeline/pipeline.ts';
+import type { QuorumLoader } from '../../../lib/replication/pipeline/quorum-loader.ts';
+import { TransactionRequest } from '../../../lib/replication/pipeline/transaction-request.ts';
 import type { Transaction } from '../../../lib/replication/transactions/transaction.ts';
 import { KeyLocator } from '../../../lib/storage/records/record-key.ts';
+import type { Replica } from '../../../lib/storage/replica/replica.ts';
 import type { ReplicaHarness } from '../../storage/replica/replica-harness.ts';
 
 export const locator = new KeyLocator(Buffer.alloc(32, 7));
 const limits = { maxStringBytes: 2 ** 29, siblingLimit: 100 };
 
+/** The components that a crash replaces. */
+interface Process {
+  readonly replica: Replica;
+  readonly locks: LockTable;
+  readonly coordinator: Coordinator;
+  readonly pipeline: WritePipeline;
+}
+
 export class LocalTransactionHarness {
   readonly harness: ReplicaHarness;
-  readonly locks = new SlotLocks();
   isSingleNode = true;
   protected readonly holdsOnlyCopy: boolean = true;
+  #process: Process | undefined;
 
   constructor(harness: ReplicaHarness) {
     this.harness = harness;
   }
 
   get coordinator(): Coordinator {
-    const { replica, scanner, store } = this.harness;
-    return new LocalCoordinator(replica, scanner, new OperationCounts(), {
+    return this.#current().coordinator;
+  }
+
+  get locks(): LockTable {
+    return this.#current().locks;
+  }
+
+  transaction<T>(names: readonly string[], body: (transaction: Transaction) => T): MaybePromise<T> {
+    const keys = names.map((name) => ({ db: 0, key: Buffer.from(name) }));
+    return this.#current().pipeline.submit(new TransactionRequest(locator, { keys }, body));
+  }
+
+  #current(): Process {
+    if (this.#process?.replica !== this.harness.replica) this.#process = this.#createProcess();
+    return this.#process;
+  }
+
+  #createProcess(): Process {
+    const { replica, scanner, store, time } = this.harness;
+    const counts = new OperationCounts();
+    const locks = new LockTable();
+    const isSingleNode = (): boolean => this.isSingleNode;
+    const reader = new LocalCoordinator(replica, scanner, counts, {
       nodeName: () => 'n1',
       layout: () => 1,
       partitions: 1024,
@@ -33,29 +70,39 @@ export class LocalTransactionHarness {
       mac: (bytes) => bytes,
       counter: (index) => store.counter(index),
       readable: () => store.readable(),
-      limits: () => limits,
-      isSingleNode: () => this.isSingleNode,
     });
-  }
-
-  transaction<T>(keys: readonly string[], body: (transaction: Transaction) => T): MaybePromise<T> {
-    const transactions = new LocalTransactionManager({
-      replica: this.harness.replica,
+    const coordinator: Coordinator = new NodeCoordinator(
+      {
+        locator,
+        locks,
+        singleNode: reader,
+        ring: reader,
+        isSingleNode,
+        submit: (request) => pipeline.submit(request),
+      },
+      'client',
+    );
+    // A single node uses none of the components that involve peers.
+    const deps = {
+      counts,
       locator,
-      clock: this.harness.time.system().clock,
-      outside: this.coordinator,
-      locks: this.locks,
-      limits: () => limits,
-      isSingleNode: () => this.isSingleNode,
+      replica,
+      store,
+      system: time.system(),
+      settings: () => ({ limits }),
+    };
+    const pipeline = createPipeline(deps as RingCoordinatorDeps, {
+      forwarder: {} as Forwarder,
+      quorum: {} as QuorumLoader,
+      locks,
+      outside: coordinator,
+      isSingleNode,
       holdsOnlyCopy: () => this.holdsOnlyCopy,
       unackedPops: {
         trackLocal: () => ({ receipt: emptyBytes, confirm: noop, requeue: noop }),
         trackCoordinated: (popped) => ({ number: 0, popped, sent: undefined }),
       },
     });
-    return transactions.run(
-      { keys: keys.map((name) => ({ db: 0, key: Buffer.from(name) })) },
-      body,
-    );
+    return { replica, locks, coordinator, pipeline };
   }
 }

@@ -71,9 +71,11 @@ describe('merging a record from a peer', () => {
             const next = record.vv.length % 2 === 0 ? record : mergeRecords(expected, record);
             expected = mergeRecords(expected, next);
             await harness.run(harness.replica.merge(recordKey, next));
-            const succeeded = other.replica.applySuccessor(recordKey, stored(next));
-            if (succeeded !== undefined) {
-              await other.run(succeeded.afterCommit(true));
+            const rows = other.replica.staging.stageSuccessors([
+              { recordKey, bytes: stored(next) },
+            ]);
+            if (rows !== undefined) {
+              await other.write(rows);
               expect(expected).to.deep.equal(next);
             } else {
               const result = await other.run(other.replica.merge(recordKey, next));

@@ -69,10 +69,10 @@ describe('SET fast path', () => {
           }
           const bytes = Buffer.from(next.text);
           const expireAtMs = next.expiry && Math.round(fast.time.wallMs) + next.expiry;
-          const written = fast.replica.overwrite(recordKey, { bytes, expireAtMs });
+          const row = fast.replica.staging.stageOverwrite(recordKey, { bytes, expireAtMs });
           bytes.fill('#');
           const execute = setMutation(next.text, expireAtMs);
-          if (written !== undefined) await fast.run(written.afterCommit(true));
+          if (row !== undefined) await fast.write([row]);
           else await fast.run(fast.replica.mutate(recordKey, execute, 'overwrite'));
           await general.run(general.replica.mutate(recordKey, execute, 'overwrite'));
         }

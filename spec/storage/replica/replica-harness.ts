@@ -3,6 +3,7 @@
  */
 
 import type { MaybePromise } from '../../../lib/base/maybe-promise.ts';
+import { Deferred } from '../../../lib/base/maybe-promise.ts';
 import { HybridClock } from '../../../lib/model/causal/hybrid-clock.ts';
 import { plainSibling, putCoveringAll, type Record } from '../../../lib/model/causal/record.ts';
 import { MerkleTrees } from '../../../lib/replication/antientropy/merkle-trees.ts';
@@ -13,6 +14,7 @@ import { FlushTimestamps, flushMetaName } from '../../../lib/storage/records/flu
 import { KeyLocator, type RecordKey } from '../../../lib/storage/records/record-key.ts';
 import { CollectionDiscovery } from '../../../lib/storage/replica/collections/collection-discovery.ts';
 import { HintStore } from '../../../lib/storage/replica/hint-store.ts';
+import type { StagedRow } from '../../../lib/storage/replica/record-store.ts';
 import { startRecount } from '../../../lib/storage/replica/recount.ts';
 import { type MutationResult, Replica } from '../../../lib/storage/replica/replica.ts';
 import { KeyBloomFilter } from '../../../lib/storage/replica/rows/key-filter.ts';
@@ -115,6 +117,13 @@ export class ReplicaHarness {
 
   run<T>(work: MaybePromise<T>): Promise<T> {
     return this.time.run(work);
+  }
+
+  /** Writes staged rows and waits for their commit. */
+  write(rows: readonly StagedRow[]): Promise<void> {
+    const committed = new Deferred<void>();
+    this.replica.staging.write(rows, committed);
+    return this.run(committed);
   }
 
   async crash(kind: 'process' | 'power' = 'process'): Promise<void> {

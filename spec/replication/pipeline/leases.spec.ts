@@ -1,17 +1,15 @@
 import { expect } from 'chai';
 import { peerErrorTexts } from '../../../lib/base/error-codes.ts';
-import { StoreError } from '../../../lib/base/errors.ts';
-import { Deferred, type MaybePromise } from '../../../lib/base/maybe-promise.ts';
+import { Deferred } from '../../../lib/base/maybe-promise.ts';
 import { InFlight } from '../../../lib/cluster/leadership/in-flight.ts';
 import type { PeerRequestHandler } from '../../../lib/cluster/transport/transport.ts';
-import { SlotLocks } from '../../../lib/replication/coordinator/common/slot-locks.ts';
 import {
-  encodeCommit,
   encodeLeaseId,
   encodeLeaseRequest,
   encodeLeaseResponse,
 } from '../../../lib/replication/pipeline/lease-messages.ts';
 import { LeaseClient, LeaseGrantor } from '../../../lib/replication/pipeline/leases.ts';
+import { LockTable } from '../../../lib/replication/pipeline/lock-table.ts';
 import {
   type SharedTransactionState,
   TransactionService,
@@ -24,41 +22,15 @@ import { ReplicationHarness } from '../coordinator/replication-harness.ts';
 const settings = () => ({ timeoutMs: 5000 });
 const recordKey = new KeyLocator(Buffer.alloc(16)).locate(0, Buffer.from('key'));
 
-describe('keys locked by a command-by-command transaction, as in release 5394cea', () => {
-  it('are leased only after that transaction ends', async () => {
-    const legacyLocks = new SlotLocks();
-    const txnLocks = new SlotLocks();
-    const deps = { system: new ManualTime().system(), settings, inFlight: new InFlight() };
-    const grantor = new LeaseGrantor(deps, { txnLocks, legacyLocks, settled: () => undefined });
-    const done = new Deferred<void>();
-    void legacyLocks.withLocks([recordKey.slot], () => done);
-    let isGranted = false;
-    const granting = grantor.grant('n2', 1, [recordKey]).then(() => {
-      isGranted = true;
-    });
-    await new Promise(setImmediate);
-    expect(
-      [isGranted, txnLocks.noneLocked],
-      'the running transaction can still write',
-    ).to.deep.equal([false, true]);
-    done.resolve();
-    await granting;
-  });
-});
-
 describe('a granted lease', () => {
   it('lasts while the holder renews it, and expires soon after renewals stop', async () => {
-    const txnLocks = new SlotLocks();
+    const locks = new LockTable();
     const time = new ManualTime();
     const deps = { system: time.system(), settings, inFlight: new InFlight() };
-    const grantor = new LeaseGrantor(deps, {
-      txnLocks,
-      legacyLocks: new SlotLocks(),
-      settled: () => undefined,
-    });
+    const grantor = new LeaseGrantor(deps, locks);
     await grantor.grant('n2', 1, [recordKey]);
     let isFree = false;
-    const next = txnLocks.whenUnlocked(recordKey.slot, () => {
+    const next = locks.inTurn([recordKey.slot], () => {
       isFree = true;
     });
     for (let renewed = 0; renewed < 20; renewed += 1) {
@@ -73,17 +45,13 @@ describe('a granted lease', () => {
   });
 
   it('is reclaimed early when the holder goes down, but not while the holder could still use it', async () => {
-    const txnLocks = new SlotLocks();
+    const locks = new LockTable();
     const time = new ManualTime();
     const deps = { system: time.system(), settings, inFlight: new InFlight() };
-    const grantor = new LeaseGrantor(deps, {
-      txnLocks,
-      legacyLocks: new SlotLocks(),
-      settled: () => undefined,
-    });
+    const grantor = new LeaseGrantor(deps, locks);
     await grantor.grant('n2', 1, [recordKey]);
     let isFree = false;
-    const next = txnLocks.whenUnlocked(recordKey.slot, () => {
+    const next = locks.inTurn([recordKey.slot], () => {
       isFree = true;
     });
     await time.advance(100);
@@ -96,20 +64,16 @@ describe('a granted lease', () => {
   });
 
   it('is released only after all commits made under it are applied', async () => {
-    const txnLocks = new SlotLocks();
+    const locks = new LockTable();
     const system = new ManualTime().system();
     const deps = { system, settings, inFlight: new InFlight() };
-    const grantor = new LeaseGrantor(deps, {
-      txnLocks,
-      legacyLocks: new SlotLocks(),
-      settled: () => undefined,
-    });
+    const grantor = new LeaseGrantor(deps, locks);
     await grantor.grant('n2', 1, [recordKey]);
     const [first, second] = [new Deferred<void>(), new Deferred<void>()];
     grantor.trackCommit('n2', 1, first);
     grantor.trackCommit('n2', 1, second);
     const order: string[] = [];
-    const next = txnLocks.whenUnlocked(recordKey.slot, () => order.push('the next operation'));
+    const next = locks.inTurn([recordKey.slot], () => order.push('the next operation'));
     first.resolve();
     grantor.release('n2', 1);
     await new Promise(setImmediate);
@@ -119,33 +83,26 @@ describe('a granted lease', () => {
     expect(order).to.deep.equal(['all is in force', 'the next operation']);
   });
 
-  /**
-   * Starts a lease grantor and returns a function that sends it requests. `merge` stores commits.
-   */
-  const startGrantor = (leadership: object, merge: () => MaybePromise<void> = () => undefined) => {
+  /** Starts a lease grantor and returns a function that sends it requests. */
+  const startGrantor = (leadership: object) => {
     const handlers = new Map<number, PeerRequestHandler>();
-    const txnLocks = new SlotLocks();
+    const locks = new LockTable();
     const deps = {
       system: new ManualTime().system(),
       settings,
       leadership,
       inFlight: new InFlight(),
       ring: { version: 1, numberOf: () => 1, coordinatorOf: () => 0, allSupport: () => true },
-      replica: { staging: { settled: () => undefined, merge } },
+      replica: { staging: { settled: () => undefined } },
       transport: {
         handle: (kind: number, handler: PeerRequestHandler) => handlers.set(kind, handler),
       },
     } as unknown as ConstructorParameters<typeof TransactionService>[0];
-    const locks = {
-      txnLocks,
-      legacyLocks: new SlotLocks(),
-      settled: () => undefined,
-      checkAllowed: () => undefined,
-    };
-    new TransactionService(deps, locks as unknown as SharedTransactionState).start();
+    const shared = { grantor: new LeaseGrantor(deps, locks), checkAllowed: () => undefined };
+    new TransactionService(deps, shared as unknown as SharedTransactionState).start();
     const request = (kind: number, body: Buffer) =>
       handlers.get(kind)?.({ from: 'n2', fromHost: 'n2', ageMs: 0, sendPart: () => {}, body });
-    return { request, txnLocks };
+    return { request, locks };
   };
 
   it('cannot be renewed after the grantor steps down', async () => {
@@ -161,31 +118,15 @@ describe('a granted lease', () => {
 
   it('is refused if the grantor steps down while waiting for the keys', async () => {
     const leadership = { grantsLeases: true };
-    const { request, txnLocks } = startGrantor(leadership);
-    const done = new Deferred<void>();
-    void txnLocks.withLocks([recordKey.slot], () => done);
+    const { request, locks } = startGrantor(leadership);
+    const unlock = await locks.lock([recordKey.slot]);
     const response = Promise.resolve(
       request(transactionKinds.acquireLease, encodeLeaseRequest(1, [recordKey])),
     );
     leadership.grantsLeases = false;
-    done.resolve();
+    unlock();
     const [outcome] = await Promise.allSettled([response]);
     expect(outcome).to.have.nested.property('reason.message', peerErrorTexts.notCoordinator);
-  });
-
-  it('is released even if the grantor failed to store the commit', async () => {
-    const corrupt = new StoreError('corrupt', 'a row');
-    const { request, txnLocks } = startGrantor({ grantsLeases: true }, () =>
-      Promise.reject(corrupt),
-    );
-    await request(transactionKinds.acquireLease, encodeLeaseRequest(1, [recordKey]));
-    const [stored] = await Promise.allSettled([
-      request(transactionKinds.commit, encodeCommit(1, [])),
-    ]);
-    expect(stored).to.have.property('reason', corrupt);
-    request(transactionKinds.releaseLease, encodeLeaseId(1));
-    await new Promise(setImmediate);
-    expect(txnLocks.noneLocked).to.equal(true);
   });
 });
 
@@ -200,7 +141,7 @@ describe('an acquired lease', () => {
       listeners.add(listener);
       return () => void listeners.delete(listener);
     };
-    const sent: (number | 'flush')[] = [];
+    const sent: (number | string)[] = [];
     const transport = {
       call: (_: string, kind: number) => {
         sent.push(kind);
@@ -211,20 +152,18 @@ describe('an acquired lease', () => {
       flush: () => void sent.push('flush'),
     } as unknown as typeof deps.transport;
     const leadership = { ...deps.leadership, onHeartbeat };
-    const locks = {
-      txnLocks: new SlotLocks(),
-      legacyLocks: new SlotLocks(),
-      settled: () => undefined,
-    };
-    const lease = await new LeaseClient({ ...deps, leadership, transport }, locks).acquire([
-      recordKey,
-    ]);
+    const commitMessages = { flush: () => void sent.push('commits') };
+    const lease = await new LeaseClient(
+      { ...deps, leadership, transport, commitMessages },
+      new LockTable(),
+    ).acquire([recordKey]);
     for (const listener of listeners) listener();
     lease.release();
     expect(sent).to.deep.equal([
       transactionKinds.acquireLease,
       transactionKinds.renewLease,
       'flush',
+      'commits',
       transactionKinds.releaseLease,
     ]);
     expect(listeners.size).to.equal(0);

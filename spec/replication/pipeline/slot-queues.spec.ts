@@ -20,7 +20,7 @@ function createQueues(claimed: readonly number[] = []) {
   });
   return {
     served,
-    join: (name: string, ...slots: number[]) => queues.join({ name, slots, fail: noop }),
+    join: (name: string, ...slots: number[]) => queues.join([{ name, slots, fail: noop }]),
     resume: async () => {
       resumed.resolve();
       await new Promise(setImmediate);

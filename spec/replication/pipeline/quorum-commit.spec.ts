@@ -4,10 +4,11 @@ import type { Record } from '../../../lib/model/causal/record.ts';
 import { siblingKind } from '../../../lib/model/causal/record.ts';
 import { winningSibling } from '../../../lib/model/causal/visibility.ts';
 import type { UpdateResult } from '../../../lib/replication/coordinator/common/coordinator.ts';
-import { coordinatorKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
+import { pipelineKinds } from '../../../lib/replication/pipeline/peer-kinds.ts';
 import type { RecordKey } from '../../../lib/storage/records/record-key.ts';
 import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
-import { nodeIdOf, ReplicationHarness } from './replication-harness.ts';
+import { nodeIdOf, ReplicationHarness } from '../coordinator/replication-harness.ts';
+import { executeOn, ownersOf } from './pipeline-harness.ts';
 
 /** Starts a SET of every key on node a, all in the same tick. */
 function setAll(
@@ -16,12 +17,9 @@ function setAll(
   value = 'new',
 ): Promise<readonly UpdateResult[]> {
   const bytes = Buffer.from(value);
-  const { operations } = harness.node('a');
   const set = { kind: 'set', bytes, expireAtMs: 0 } as const;
   return harness.time.run(
-    Promise.all(
-      recordKeys.map((recordKey) => operations.update(recordKey, set, { w: 2, r: 2 }, undefined)),
-    ),
+    Promise.all(recordKeys.map((recordKey) => executeOn(harness.node('a'), recordKey, set))),
   );
 }
 
@@ -54,7 +52,7 @@ describe('batched replication', () => {
     await setAll(harness, recordKeys);
     await harness.time.advance(100);
     expect(harness.handled).to.have.deep.members(
-      ['b', 'c'].map((name) => [nodeIdOf('a'), nodeIdOf(name), coordinatorKinds.replicateAll]),
+      ['b', 'c'].map((name) => [nodeIdOf('a'), nodeIdOf(name), pipelineKinds.commit]),
     );
     for (const recordKey of recordKeys) {
       expect(await valuesOf(harness, recordKey)).to.deep.equal(['new', 'new', 'new']);
@@ -81,12 +79,11 @@ describe('batched replication', () => {
     const recordKey = recordKeyOf('fast', 0);
     harness.skewMs = 600;
     const timestamp = timestampFromMs(harness.time.wallMs + 500);
-    for (const name of ['b', 'c'])
-      await harness.node(name).mergeRecord(recordKey, writtenAt(timestamp));
-    const { operations, deps } = harness.node('a');
+    const [{ operations, deps }, ...others] = ownersOf(harness, recordKey);
+    for (const node of others) await node.mergeRecord(recordKey, writtenAt(timestamp));
     const set = { kind: 'set', bytes: Buffer.from('new'), expireAtMs: 0 } as const;
     const order: string[] = [];
-    const written = Promise.resolve(operations.overwrite(recordKey, set, 2));
+    const written = Promise.resolve(operations.coordinator.update(0, recordKey.key, set));
     const answered = written.then(() => order.push('answered'));
     const drained = deps.decisions.settled().then(() => order.push('over'));
     await harness.time.run(Promise.all([answered, drained]));

@@ -1,45 +1,28 @@
 import { expect } from 'chai';
 import { winningSibling } from '../../../lib/model/causal/visibility.ts';
-import type { Coordinator } from '../../../lib/replication/coordinator/common/coordinator.ts';
 import { coordinatorKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
-import { SlotLocks } from '../../../lib/replication/coordinator/common/slot-locks.ts';
-import { DigestReads } from '../../../lib/replication/coordinator/reads/digest-reads.ts';
-import { ElementReads } from '../../../lib/replication/coordinator/reads/element-reads.ts';
-import {
-  decodeCommit,
-  encodeLeaseRequest,
-} from '../../../lib/replication/pipeline/lease-messages.ts';
-import {
-  type SharedTransactionState,
-  TransactionService,
-} from '../../../lib/replication/pipeline/transaction-service.ts';
+import { decodeCommits } from '../../../lib/replication/pipeline/commit-messages.ts';
+import { encodeLeaseRequest } from '../../../lib/replication/pipeline/lease-messages.ts';
+import { pipelineKinds } from '../../../lib/replication/pipeline/peer-kinds.ts';
 import { transactionKinds } from '../../../lib/replication/transactions/peer-kinds.ts';
-import { decodeCommitWithPops } from '../../../lib/replication/transactions/pop-messages.ts';
-import { RingTransactionManager } from '../../../lib/replication/transactions/ring-transaction-manager.ts';
-import type { Transaction } from '../../../lib/replication/transactions/transaction.ts';
-import { UnackedPops } from '../../../lib/replication/transactions/unacked-pops.ts';
+import type {
+  Transaction,
+  TransactionManager,
+} from '../../../lib/replication/transactions/transaction.ts';
 import type { RecordKey } from '../../../lib/storage/records/record-key.ts';
+import { setMutation } from '../../storage/replica/replica-harness.ts';
 import {
   joinChange,
   ReplicationHarness,
   type ReplicationTestNode,
 } from '../coordinator/replication-harness.ts';
+import { executeOn, setTo } from './pipeline-harness.ts';
 
 const lateMs = 50;
+const readKinds = [pipelineKinds.checkLeaves, coordinatorKinds.compare, coordinatorKinds.read];
 
-function createManager({ deps, operations }: ReplicationTestNode): RingTransactionManager {
-  const reads = { records: new DigestReads(deps), elements: new ElementReads(deps) };
-  const locks = {
-    txnLocks: new SlotLocks(),
-    legacyLocks: new SlotLocks(),
-    settled: operations.settled.bind(operations),
-  };
-  const unackedPops = new UnackedPops(deps, () => transactions);
-  const transactions = new RingTransactionManager(deps, reads, {} as Coordinator, {
-    ...locks,
-    unackedPops,
-  });
-  return transactions;
+function transactionsOf({ operations }: ReplicationTestNode): TransactionManager {
+  return operations.transactions;
 }
 
 /** Delays the node's handling of requests of this kind. */
@@ -70,21 +53,6 @@ function locateKey(harness: ReplicationHarness): {
   return { recordKey, isCoordinator };
 }
 
-/** Starts the lease and commit service on every node. */
-function startServices(harness: ReplicationHarness): void {
-  for (const { deps, operations } of harness.nodes.values()) {
-    const locks = {
-      txnLocks: new SlotLocks(),
-      legacyLocks: new SlotLocks(),
-      settled: operations.settled.bind(operations),
-    };
-    new TransactionService(deps, {
-      checkAllowed: () => {},
-      ...locks,
-    } as unknown as SharedTransactionState).start();
-  }
-}
-
 /** Creates a ring in which all owners have `old` and the coordinator is still writing `new`. */
 async function withSlowReplication(
   seed = 1,
@@ -94,11 +62,11 @@ async function withSlowReplication(
   const first = [...harness.nodes.values()].find(isCoordinator) as ReplicationTestNode;
   const set = (text: string): Promise<unknown> => {
     const update = { kind: 'set', bytes: Buffer.from(text), expireAtMs: 0 } as const;
-    return Promise.resolve(first.operations.update(recordKey, update, { w: 3, r: 2 }, undefined));
+    return executeOn(first, recordKey, update, { w: 3 });
   };
   await harness.time.run(set('old'));
   for (const node of harness.nodes.values()) {
-    if (node !== first) delayRequests(harness, node, coordinatorKinds.replicateAll, lateMs);
+    if (node !== first) delayRequests(harness, node, pipelineKinds.commit, lateMs);
   }
   first.replicaHarness.disk.slowness = 20;
   void set('new');
@@ -124,16 +92,8 @@ describe('a ring transaction', () => {
       const { harness, first } = await withSlowReplication(seed);
       const node = harness.node('abc'.charAt(seed % 3));
       if (node !== first) {
-        const { deps, operations } = first;
-        const locks = {
-          txnLocks: new SlotLocks(),
-          legacyLocks: new SlotLocks(),
-          settled: operations.settled.bind(operations),
-        };
-        const none = { checkAllowed: () => {} } as unknown as SharedTransactionState;
-        new TransactionService(deps, { ...none, ...locks }).start();
         harness.slow.add(first.id);
-        const result = createManager(node).run({ keys: [{ db: 0, key }] }, readValue);
+        const result = transactionsOf(node).run({ keys: [{ db: 0, key }] }, readValue);
         expect(await harness.time.run(Promise.resolve(result))).to.equal('it is new');
       }
       await harness.end();
@@ -143,12 +103,11 @@ describe('a ring transaction', () => {
   it('keeps its lease during a slow quorum read', async () => {
     const harness = await ReplicationHarness.of(1, 'abc');
     const { isCoordinator } = locateKey(harness);
-    startServices(harness);
-    slowDown(harness, coordinatorKinds.compare, coordinatorKinds.read);
+    slowDown(harness, ...readKinds);
     const leaseHolder = [...harness.nodes.values()].find(
       (node) => !isCoordinator(node),
     ) as ReplicationTestNode;
-    const result = createManager(leaseHolder).run({ keys: [{ db: 0, key }] }, readValue);
+    const result = transactionsOf(leaseHolder).run({ keys: [{ db: 0, key }] }, readValue);
     expect(await harness.time.run(Promise.resolve(result))).to.equal('it is undefined');
     await harness.end();
   });
@@ -156,14 +115,13 @@ describe('a ring transaction', () => {
   it('gets a fresh timeout for its commit after a slow read', async () => {
     const harness = await ReplicationHarness.of(1, 'abc');
     const { isCoordinator } = locateKey(harness);
-    startServices(harness);
     const first = [...harness.nodes.values()].find(isCoordinator) as ReplicationTestNode;
-    slowDown(harness, coordinatorKinds.compare, coordinatorKinds.read, transactionKinds.commit);
+    slowDown(harness, ...readKinds, pipelineKinds.commit);
     const write = ({ coordinator }: Transaction): string => {
       void coordinator.update(0, key, { kind: 'set', bytes: key, expireAtMs: 0 });
       return 'written';
     };
-    const result = createManager(first).run({ keys: [{ db: 0, key }] }, write);
+    const result = transactionsOf(first).run({ keys: [{ db: 0, key }] }, write);
     expect(await harness.time.run(Promise.resolve(result))).to.equal('written');
     await harness.end();
   });
@@ -171,10 +129,9 @@ describe('a ring transaction', () => {
   it('can stay queued for longer than one request timeout', async () => {
     const harness = await ReplicationHarness.of(1, 'abc');
     const { isCoordinator } = locateKey(harness);
-    startServices(harness);
     const first = [...harness.nodes.values()].find(isCoordinator) as ReplicationTestNode;
-    slowDown(harness, coordinatorKinds.compare, coordinatorKinds.read);
-    const transactions = createManager(first);
+    slowDown(harness, ...readKinds);
+    const transactions = transactionsOf(first);
     const result = [1, 2].map(() => transactions.run({ keys: [{ db: 0, key }] }, readValue));
     const both = ['it is undefined', 'it is undefined'];
     expect(await harness.time.run(Promise.all(result))).to.deep.equal(both);
@@ -184,7 +141,6 @@ describe('a ring transaction', () => {
   it('is refused a lease by a member that regards the requester as the coordinator', async () => {
     const harness = await ReplicationHarness.of(1, 'abc');
     const { recordKey, isCoordinator } = locateKey(harness);
-    startServices(harness);
     const [first, other] = [...harness.nodes.values()].sort(
       (a, b) => Number(isCoordinator(b)) - Number(isCoordinator(a)),
     ) as [ReplicationTestNode, ReplicationTestNode];
@@ -204,8 +160,7 @@ describe('a ring transaction', () => {
   it('needs at most two runs to discover a dependent key, even with many competing workers', async () => {
     const harness = await ReplicationHarness.of(1, 'abc');
     const { isCoordinator } = locateKey(harness);
-    startServices(harness);
-    const transactions = createManager(
+    const transactions = transactionsOf(
       [...harness.nodes.values()].find(isCoordinator) as ReplicationTestNode,
     );
     let runs = 0;
@@ -232,14 +187,13 @@ describe('a ring transaction', () => {
   it('shares one commit message per owner with the rest of its batch, unless the writes are large', async () => {
     const harness = await ReplicationHarness.of(1, 'abc');
     const { recordKey, isCoordinator } = locateKey(harness);
-    startServices(harness);
     const nodes = [...harness.nodes.values()];
-    const transactions = createManager(nodes.find(isCoordinator) as ReplicationTestNode);
+    const transactions = transactionsOf(nodes.find(isCoordinator) as ReplicationTestNode);
     const { handlers, deps } = nodes.find((node) => !isCoordinator(node)) as ReplicationTestNode;
-    const store = handlers.get(transactionKinds.commit);
-    const recordCounts: number[] = [];
-    handlers.set(transactionKinds.commit, (request) => {
-      recordCounts.push(decodeCommit(request.body).records.length);
+    const store = handlers.get(pipelineKinds.commit);
+    const commitCounts: number[] = [];
+    handlers.set(pipelineKinds.commit, (request) => {
+      commitCounts.push(decodeCommits(request.body).length);
       return store?.(request) ?? Buffer.alloc(0);
     });
     const appendAll = (texts: readonly string[]) => {
@@ -251,8 +205,8 @@ describe('a ring transaction', () => {
       return harness.time.run(Promise.all(result));
     };
     await appendAll([...'0123456789']);
-    expect(recordCounts.splice(0), 'the first transaction runs in its own batch').to.deep.equal([
-      1, 1,
+    expect(commitCounts.splice(0), 'the first transaction runs in its own batch').to.deep.equal([
+      1, 9,
     ]);
     const { siblings } = deps.replica.decodeRow(
       recordKey,
@@ -260,26 +214,25 @@ describe('a ring transaction', () => {
     ).record;
     expect(siblings.map(({ bytes }) => `${bytes}`)).to.deep.equal(['0123456789']);
     await appendAll(['x'.repeat(40_000), 'y', 'z']);
-    expect(recordCounts).to.deep.equal([1, 1, 1]);
+    expect(commitCounts).to.deep.equal([1, 1, 1]);
     await harness.end();
   });
 
   it('shares a commit message with its batch even if it popped elements', async () => {
     const harness = await ReplicationHarness.of(1, 'abc');
     const { isCoordinator } = locateKey(harness);
-    startServices(harness);
     const nodes = [...harness.nodes.values()];
-    const transactions = createManager(nodes.find(isCoordinator) as ReplicationTestNode);
+    const transactions = transactionsOf(nodes.find(isCoordinator) as ReplicationTestNode);
     const { handlers } = nodes.find((node) => !isCoordinator(node)) as ReplicationTestNode;
     const messages: string[] = [];
-    for (const kind of [transactionKinds.commitWithPop, transactionKinds.commitWithPops]) {
-      handlers.set(kind, ({ body }) => {
-        const taken = decodeCommitWithPops(kind, body).pops.flatMap((pop) => pop.popped);
+    const store = handlers.get(pipelineKinds.commit);
+    handlers.set(pipelineKinds.commit, (request) => {
+      const taken = decodeCommits(request.body).flatMap(({ pop }) => pop?.popped ?? []);
+      if (taken.length > 0)
         messages.push(taken.flatMap(({ elements }) => elements.map(({ name }) => name)).join(''));
-        return Buffer.alloc(0);
-      });
-    }
-    const needs = { keys: [{ db: 0, key }], r: 1, recipient: { addPop: () => {} } };
+      return store?.(request) ?? Buffer.alloc(0);
+    });
+    const needs = { keys: [{ db: 0, key }], w: 3, recipient: { addPop: () => {} } };
     const names = [...'abcdef'];
     const filled = transactions.run(needs, (txn) => {
       for (const name of names) txn.elements(0, key, 'set').set(name, '');
@@ -300,7 +253,7 @@ describe('a ring transaction', () => {
     const needs = { keys: [{ db: 0, key }], r: undefined, w: undefined };
     for (const fails of [false, true]) {
       const { harness, first, recordKey } = await withSlowReplication();
-      const result = createManager(first).run(needs, (txn) => {
+      const result = transactionsOf(first).run(needs, (txn) => {
         if (fails) throw new Error(readValue(txn));
         return readValue(txn);
       });
@@ -321,23 +274,20 @@ describe('a ring transaction', () => {
   it('writes back an intact copy of a value that it read, even after writing many other keys', async () => {
     const harness = await ReplicationHarness.of(1, 'abc');
     const { recordKey, isCoordinator } = locateKey(harness);
-    startServices(harness);
     const first = [...harness.nodes.values()].find(isCoordinator) as ReplicationTestNode;
-    const set = (text: string): Promise<unknown> => {
-      const update = { kind: 'set', bytes: Buffer.from(text), expireAtMs: 0 } as const;
-      return Promise.resolve(first.operations.update(recordKey, update, { w: 3, r: 2 }, undefined));
-    };
-    await harness.time.run(set('an older one'));
+    await harness.time.run(executeOn(first, recordKey, setTo('an older one'), { w: 3 }));
     for (const node of harness.nodes.values()) {
-      for (const kind of [coordinatorKinds.compare, coordinatorKinds.read])
-        delayRequests(harness, node, kind, lateMs);
-      delayRequests(harness, node, coordinatorKinds.replicateAll, 4 * lateMs);
+      for (const kind of readKinds) delayRequests(harness, node, kind, lateMs);
+      delayRequests(harness, node, pipelineKinds.commit, 4 * lateMs);
     }
-    // This write arrives while the transaction is reading its keys.
-    harness.time.timers().after(lateMs / 2, () => void set('new'));
+    // This write reaches only the coordinator, while the transaction is reading its keys.
+    await harness.time.run(first.deps.replica.mutate(recordKey, setMutation('another')));
+    harness.time
+      .timers()
+      .after(lateMs * 1.5, () => void first.deps.replica.mutate(recordKey, setMutation('new')));
     const others = Array.from({ length: 1500 }, (_, number) => Buffer.from(`k${number}`));
     const keys = [key, ...others].map((name) => ({ db: 0, key: name }));
-    const result = createManager(first).run({ keys }, (txn) => {
+    const result = transactionsOf(first).run({ keys }, (txn) => {
       const bytes = Buffer.alloc(1000, '~');
       for (const other of others) {
         void txn.coordinator.update(0, other, { kind: 'set', bytes, expireAtMs: 0 });
@@ -345,6 +295,7 @@ describe('a ring transaction', () => {
       return readValue(txn);
     });
     expect(await harness.time.run(Promise.resolve(result))).to.equal('it is new');
+    await harness.time.advance(lateMs);
     const held = new Set<string | undefined>();
     for (const node of harness.nodes.values()) {
       held.add(winningSibling((await node.read(recordKey)).siblings)?.bytes.toString());
@@ -357,9 +308,8 @@ describe('a ring transaction', () => {
     for (const isChanging of [false, true]) {
       const harness = await ReplicationHarness.of(1, 'abc');
       const { isCoordinator } = locateKey(harness);
-      startServices(harness);
       const first = [...harness.nodes.values()].find(isCoordinator) as ReplicationTestNode;
-      const transactions = createManager(first);
+      const transactions = transactionsOf(first);
       const needs = { keys: [{ db: 0, key }] };
       const set = (name: string) =>
         Promise.resolve(
@@ -371,7 +321,7 @@ describe('a ring transaction', () => {
         await harness.adopt(harness.next(joinChange('d')));
       }
       for (const node of harness.nodes.values()) {
-        for (const kind of [coordinatorKinds.replicate, transactionKinds.commit]) {
+        for (const kind of [coordinatorKinds.replicate, pipelineKinds.commit]) {
           delayRequests(harness, node, kind, 4 * lateMs);
         }
       }
@@ -389,17 +339,21 @@ describe('a ring transaction', () => {
     }
   });
 
-  it('is rerouted if the node does not own its keys, or fails if it cannot be rerouted', async () => {
+  it('is forwarded if the node does not own its keys, or fails if it cannot be forwarded', async () => {
     const harness = await ReplicationHarness.of(1, 'abcd');
     const recordKey = harness.node('a').deps.locator.locate(0, key);
     const others = [...harness.nodes.values()].filter((node) => !node.owns(recordKey));
     expect(others).to.have.length(1);
-    const transactions = createManager(others[0] as ReplicationTestNode);
+    const transactions = transactionsOf(others[0] as ReplicationTestNode);
     const mustNotRun = (): never => {
       throw new Error('it runs');
     };
     const needs = { keys: [{ db: 0, key }] };
-    const result = transactions.run<string>(needs, mustNotRun, () => 'it went on');
+    const remote = { encode: () => Buffer.from('it went on'), decode: String };
+    const result = transactions.run<string>(
+      { ...needs, remote, recipient: { addPop: () => {} } },
+      mustNotRun,
+    );
     expect(await harness.time.run(Promise.resolve(result))).to.equal('it went on');
     const refused = Promise.resolve(transactions.run(needs, mustNotRun)).catch(String);
     expect(await harness.time.run(refused)).to.match(/does not coordinate/);
@@ -410,22 +364,11 @@ describe('a ring transaction', () => {
     const harness = await ReplicationHarness.of(1, 'abc');
     const { recordKey, isCoordinator } = locateKey(harness);
     await harness.addNode('d');
-    for (const { deps, operations } of harness.nodes.values()) {
-      const locks = {
-        txnLocks: new SlotLocks(),
-        legacyLocks: new SlotLocks(),
-        settled: operations.settled.bind(operations),
-      };
-      new TransactionService(deps, {
-        checkAllowed: () => {},
-        ...locks,
-      } as unknown as SharedTransactionState).start();
-    }
     const first = [...harness.nodes.values()].find(isCoordinator) as ReplicationTestNode;
     const names = 'abcd'.replace(first.name, '');
     await harness.adopt(harness.next(joinChange('d')), names);
     const update = { kind: 'set', bytes: Buffer.from('new'), expireAtMs: 0 } as const;
-    const result = createManager(first).run({ keys: [{ db: 0, key }] }, ({ coordinator }) => {
+    const result = transactionsOf(first).run({ keys: [{ db: 0, key }] }, ({ coordinator }) => {
       void coordinator.update(0, key, update);
       return 'stored';
     });
@@ -440,5 +383,38 @@ describe('a ring transaction', () => {
       expect(holders).to.be.at.least(2);
     }
     await harness.end();
+  });
+});
+
+describe('a transaction that is run again', () => {
+  let harness: ReplicationHarness;
+  let transactions: TransactionManager;
+
+  beforeEach(async () => {
+    harness = await ReplicationHarness.of(1, 'abc');
+    transactions = transactionsOf(harness.node('a'));
+  });
+  afterEach(() => harness.end());
+
+  it('discovers thousands of undeclared keys in a few runs', async () => {
+    const keys = Array.from({ length: 10_000 }, (_, index) => Buffer.from(`{job}:${index}`));
+    let runs = 0;
+    const found = transactions.run({ keys: [] }, ({ coordinator }) => {
+      runs += 1;
+      return keys.filter((name) => coordinator.read(0, name) !== undefined).length;
+    });
+    expect(await harness.time.run(found)).to.equal(0);
+    expect(runs).to.be.within(2, 7);
+  });
+
+  it('gives each command its own step results when earlier commands take more steps', async () => {
+    const result = transactions.run({ keys: [] }, (txn) => {
+      txn.nextCommand();
+      void txn.coordinator.read(0, key);
+      const first = txn.isSpeculative ? [] : [txn.once(() => 'a'), txn.once(() => 'b')];
+      txn.nextCommand();
+      return [...first, txn.memoize('letter', () => 'c')];
+    });
+    expect(await harness.time.run(result)).to.deep.equal(['a', 'b', 'c']);
   });
 });

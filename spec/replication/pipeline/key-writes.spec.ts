@@ -3,7 +3,8 @@ import { timestampFromMs } from '../../../lib/model/causal/hybrid-clock.ts';
 import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
 import { winningSibling } from '../../../lib/model/causal/visibility.ts';
 import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
-import { ReplicationHarness } from './replication-harness.ts';
+import { ReplicationHarness } from '../coordinator/replication-harness.ts';
+import { executeOn, ownersOf, setTo } from './pipeline-harness.ts';
 
 function written(text: string): Record {
   const dot = { actor: 1, timestamp: 1 };
@@ -19,10 +20,9 @@ describe('a read-modify-write', () => {
       [`${2n ** 63n - 1n}`, 'ERR increment or decrement would overflow'],
     ] as const) {
       const harness = await ReplicationHarness.of(1, 'abc');
-      const { operations } = harness.node('a');
       await harness.node('a').mergeRecord(recordKey, written(text));
       const refusal = await harness.time.run(
-        Promise.resolve(operations.update(recordKey, update, { w: 2, r: 2 }, undefined)).then(
+        executeOn(harness.node('a'), recordKey, update, { w: 2, r: 2 }).then(
           () => undefined,
           (error: Error) => error.message,
         ),
@@ -47,14 +47,12 @@ describe('actors trimmed from a version vector', () => {
   it('are not reintroduced by a write that reads them from another owner', async () => {
     const harness = await ReplicationHarness.of(1, 'abc');
     for (const node of harness.nodes.values()) await node.mergeRecord(recordKey, record);
-    const { operations, replicaHarness } = harness.node('a');
+    const { replicaHarness } = harness.node('a');
     await replicaHarness.run(
       replicaHarness.replica.maintenance.pruneActors(recordKey, trimmed, 1000),
     );
     const update = { kind: 'increment', by: 1n } as const;
-    await harness.time.run(
-      Promise.resolve(operations.update(recordKey, update, { w: 2, r: 2 }, undefined)),
-    );
+    await harness.time.run(executeOn(harness.node('a'), recordKey, update, { w: 2, r: 2 }));
     const { vv } = await harness.node('a').read(recordKey);
     expect(vv.filter(({ actor }) => actor < 4)).to.deep.equal([]);
     await harness.end();
@@ -73,10 +71,7 @@ describe('a plain SET', () => {
       const dot = { actor: 1, timestamp: timestampFromMs(harness.time.wallMs + laterMs) + 1 };
       const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from('theirs'))] };
       for (const name of ['b', 'c']) await harness.node(name).mergeRecord(recordKey, record);
-      const { operations } = harness.node('a');
-      await harness.time.run(
-        Promise.resolve(operations.update(recordKey, update, { w: 3, r: 1 }, undefined)),
-      );
+      await harness.time.run(executeOn(harness.node('a'), recordKey, update, { w: 3, r: 1 }));
       const { siblings } = await harness.mergedRecord(recordKey);
       expect(winningSibling(siblings)?.bytes.toString()).to.equal(expected);
       await harness.end();
@@ -89,12 +84,12 @@ describe('a plain SET', () => {
     const dot = { actor: 1, timestamp: timestampFromMs(harness.time.wallMs + 5) + 1 };
     const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from('theirs'))] };
     for (const name of ['b', 'c']) await harness.node(name).mergeRecord(recordKey, record);
-    const { operations, deps } = harness.node('a');
+    const { deps } = harness.node('a');
     let hasStalled = false;
     const stalledSince = (): boolean => hasStalled;
-    Object.assign(deps, { leadership: { ...deps.leadership, stalledSince } });
+    Object.assign(deps.leadership, { stalledSince });
     const update = { kind: 'set', bytes: Buffer.from('mine'), expireAtMs: 0 } as const;
-    const written = operations.update(recordKey, update, { w: 3, r: 1 }, undefined);
+    const written = executeOn(harness.node('a'), recordKey, update, { w: 3, r: 1 });
     const errorText = Promise.resolve(written).catch((error: Error) => error.message);
     await harness.time.advance(1);
     hasStalled = true;
@@ -109,12 +104,9 @@ describe('plain writes to the same key', () => {
   it('execute in arrival order even when only the first has to wait', async () => {
     const recordKey = recordKeyOf('k', 0);
     const harness = await ReplicationHarness.of(1, 'abc');
-    const { operations, deps } = harness.node('a');
-    const set = (text: string) => {
-      const update = { kind: 'set', bytes: Buffer.from(text), expireAtMs: 0 } as const;
-      const written = operations.overwrite(recordKey, update, 3);
-      return written ?? operations.update(recordKey, update, { w: 3, r: 1 }, undefined);
-    };
+    const [{ operations, deps }] = ownersOf(harness, recordKey);
+    const set = (text: string) =>
+      operations.coordinator.update(0, recordKey.key, setTo(text), { w: 3 });
     await harness.time.run(Promise.resolve(set('in memory')));
     let isDisputed = true;
     Object.assign(deps.ring, { isDisputedFor: () => isDisputed });

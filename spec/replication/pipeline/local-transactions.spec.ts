@@ -1,12 +1,15 @@
 /** Tests single-node transactions on a real replica with a simulated disk. */
+
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { RedisError } from '../../../lib/base/errors.ts';
 import type { MaybePromise } from '../../../lib/base/maybe-promise.ts';
 import { siblingKind } from '../../../lib/model/causal/record.ts';
+import { keyLockId } from '../../../lib/replication/pipeline/lock-table.ts';
 import type { Transaction } from '../../../lib/replication/transactions/transaction.ts';
 import { ReplicaHarness } from '../../storage/replica/replica-harness.ts';
-import { LocalTransactionHarness, locator } from './local-harness.ts';
+import { LocalTransactionHarness, locator } from '../transactions/local-harness.ts';
+import { outcomeOf } from './pipeline-harness.ts';
 
 const accounts = ['a', 'b', 'c', 'd'];
 
@@ -23,6 +26,10 @@ class BankHarness extends LocalTransactionHarness {
       write(txn, from, source - amount);
       write(txn, to, (from === to ? source - amount : target) + amount);
     });
+  }
+
+  lock(name: string): PromiseLike<() => void> {
+    return this.locks.lock([keyLockId(locator.hashOf(Buffer.from(name)))]);
   }
 
   async total(): Promise<number> {
@@ -138,27 +145,23 @@ describe('single-node transactions', () => {
 
   it('reject writes once another node has joined the ring', async () => {
     const harness = new BankHarness(await ReplicaHarness.started(1));
+    const unlock = await harness.lock('a');
+    const outcome = outcomeOf(() => harness.transfer('a', 'b', 1));
     harness.isSingleNode = false;
-    let text = '';
-    try {
-      await harness.harness.run(harness.transfer('a', 'b', 1));
-    } catch (error) {
-      text = String(error);
-    }
-    expect(text).to.match(/a node joined the ring/);
+    unlock();
+    expect(await harness.harness.run(outcome)).to.match(/a node joined the ring/);
     await harness.harness.end();
   });
 
-  it('wait for a lock on one of their slots', async () => {
+  it('wait for a lock on a key that they discover', async () => {
     const harness = new BankHarness(await ReplicaHarness.started(1));
     const order: string[] = [];
-    const { slot } = locator.locate(0, Buffer.from('a'));
-    const held = harness.locks.withLocks([slot], async () => {
-      await harness.harness.time.timers().after(1, () => undefined);
-      order.push('holder');
-    });
+    const unlock = await harness.lock('a');
     const moved = Promise.resolve(harness.transfer('b', 'a', 1)).then(() => order.push('unit'));
-    await harness.harness.run(Promise.all([held, moved]));
+    await harness.harness.time.advance(1000);
+    order.push('holder');
+    unlock();
+    await harness.harness.run(moved);
     expect(order).to.deep.equal(['holder', 'unit']);
     await harness.harness.end();
   });
