@@ -73,7 +73,10 @@ export class MemoryTransactions implements TransactionManager {
       ...(r !== undefined && { r }),
       ...(w !== undefined && { w }),
     });
-    return this.#attempt(new TransactionRequest(locator, options, body));
+    const request = new TransactionRequest(locator, options, body);
+    const lag = this.#data.lag?.('transaction');
+    if (lag === undefined) return this.#attempt(request);
+    return Promise.resolve(lag).then(() => this.#attempt(request));
   }
 
   #attempt<T>(request: TransactionRequest<T>): MaybePromise<T> {

@@ -63,6 +63,8 @@ describe('multi-key requests with thousands of keys', () => {
       expect(overlaps(name, 'k', 'v')).to.equal(name !== 'msetnx');
     });
 
+    // MSETNX never runs key by key.
+    if (name === 'msetnx') continue;
     it(`serves other clients while a large ${name} is running`, async () => {
       const frame = new FakeNode();
       frame.units.isCrossShard = true;

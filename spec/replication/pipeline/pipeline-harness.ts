@@ -25,6 +25,7 @@ import {
 } from '../../../lib/replication/pipeline/lease-messages.ts';
 import { pipelineKinds } from '../../../lib/replication/pipeline/peer-kinds.ts';
 import { transactionKinds } from '../../../lib/replication/transactions/peer-kinds.ts';
+import { noActors } from '../../../lib/storage/records/actor-allocator.ts';
 import type { RecordKey } from '../../../lib/storage/records/record-key.ts';
 import { liveRecordStatus } from '../../../lib/storage/records/record-state.ts';
 import { encodeRecordRow } from '../../../lib/storage/records/stored-record.ts';
@@ -142,6 +143,6 @@ export function countHandled({ handled }: ReplicationHarness, kind: number): num
 
 /** Returns a record as `encodeCommit` takes it. The row has no valid checksum. */
 export function rowOf(recordKey: RecordKey, record: Record): Pick<StagedRow, 'recordKey' | 'row'> {
-  const stored = { ...liveRecordStatus(0), localActors: noLocalActors, record };
+  const stored = { ...liveRecordStatus(0), localActors: noActors, record };
   return { recordKey, row: encodeRecordRow(recordKey.storageKey, stored, () => 0) };
 }

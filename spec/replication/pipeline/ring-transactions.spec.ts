@@ -16,7 +16,7 @@ import {
   ReplicationHarness,
   type ReplicationTestNode,
 } from '../coordinator/replication-harness.ts';
-import { executeOn, setTo } from './pipeline-harness.ts';
+import { executeOn, outcomeOf } from './pipeline-harness.ts';
 
 const lateMs = 50;
 const readKinds = [pipelineKinds.checkLeaves, coordinatorKinds.compare, coordinatorKinds.read];
@@ -275,16 +275,19 @@ describe('a ring transaction', () => {
     const harness = await ReplicationHarness.of(1, 'abc');
     const { recordKey, isCoordinator } = locateKey(harness);
     const first = [...harness.nodes.values()].find(isCoordinator) as ReplicationTestNode;
-    await harness.time.run(executeOn(first, recordKey, setTo('an older one'), { w: 3 }));
+    const writeLocally = (text: string) => first.deps.replica.mutate(recordKey, setMutation(text));
+    await harness.time.run(writeLocally('an older one'));
+    // A further write reaches only the coordinator, while its quorum read is repairing the key.
+    let isWritten = false;
     for (const node of harness.nodes.values()) {
-      for (const kind of readKinds) delayRequests(harness, node, kind, lateMs);
-      delayRequests(harness, node, pipelineKinds.commit, 4 * lateMs);
+      delayRequests(harness, node, coordinatorKinds.replicate, lateMs);
+      const repair = node.handlers.get(coordinatorKinds.replicate);
+      node.handlers.set(coordinatorKinds.replicate, (request) => {
+        if (!isWritten) void writeLocally('new');
+        isWritten = true;
+        return repair?.(request) ?? Buffer.alloc(0);
+      });
     }
-    // This write reaches only the coordinator, while the transaction is reading its keys.
-    await harness.time.run(first.deps.replica.mutate(recordKey, setMutation('another')));
-    harness.time
-      .timers()
-      .after(lateMs * 1.5, () => void first.deps.replica.mutate(recordKey, setMutation('new')));
     const others = Array.from({ length: 1500 }, (_, number) => Buffer.from(`k${number}`));
     const keys = [key, ...others].map((name) => ({ db: 0, key: name }));
     const result = transactionsOf(first).run({ keys }, (txn) => {
@@ -355,7 +358,7 @@ describe('a ring transaction', () => {
       mustNotRun,
     );
     expect(await harness.time.run(Promise.resolve(result))).to.equal('it went on');
-    const refused = Promise.resolve(transactions.run(needs, mustNotRun)).catch(String);
+    const refused = outcomeOf(() => transactions.run(needs, mustNotRun));
     expect(await harness.time.run(refused)).to.match(/does not coordinate/);
     await harness.end();
   });
