@@ -10,6 +10,7 @@ import {
   linearScenarioOf,
   linearScenarios,
 } from './linear-plan.ts';
+import { simulateMultiKey } from './multi-key.ts';
 import { simulateOverwrites } from './overwrites.ts';
 import { createPlan } from './plan.ts';
 import { simulateQueues } from './queues.ts';
@@ -27,6 +28,7 @@ const workloads = {
   bootstrap: simulateBootstrap,
   carts: simulateCarts,
   databases: simulateDatabases,
+  'multi-key': simulateMultiKey,
   overwrites: simulateOverwrites,
   queues: simulateQueues,
   sessions: simulateSessions,

@@ -6,6 +6,7 @@
 
 import { collectionMutants } from './collection-mutants.ts';
 import { linearMutants } from './linear-mutants.ts';
+import { multiKeyMutants } from './multi-key-mutants.ts';
 import type { Mutant } from './mutant-types.ts';
 import { pipelineMutants } from './pipeline-mutants.ts';
 import { transactionMutants } from './transaction-mutants.ts';
@@ -462,6 +463,7 @@ export const mutants: readonly Mutant[] = [
   },
   ...collectionMutants,
   ...transactionMutants,
+  ...multiKeyMutants,
   ...linearMutants,
   ...pipelineMutants,
 ];

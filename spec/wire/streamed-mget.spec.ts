@@ -9,7 +9,7 @@ const times = (count: number, key: string): string[] => Array(count).fill(key);
 describe('a streamed MGET on a single node', () => {
   const server = useServer();
 
-  it('reads each batch of 1,024 keys atomically with respect to writes', async () => {
+  it('returns the values from before a write that overtakes the reply', async () => {
     const admin = await RawClient.connect(server().port);
     const reader = await RawClient.connect(server().port);
     try {

@@ -1,4 +1,4 @@
-/** DEL, UNLINK, EXISTS, TOUCH and TYPE. Each key in a request is a separate operation. */
+/** DEL, UNLINK, EXISTS, TOUCH and TYPE. */
 import { andThen } from '../../base/maybe-promise.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import { SimpleString } from '../../redis/resp/reply.ts';
@@ -7,6 +7,8 @@ import { deleteKey, lookUpAny } from '../keyspace/access.ts';
 import { readEach, writeEach } from '../keyspace/fan-out.ts';
 import { allArgumentKeys, firstArgumentKey } from '../metadata/command-metadata.ts';
 import { argument } from '../protocol/arguments.ts';
+import type { MultiKeyRead, MultiKeyWrite } from '../transactions/multi-key.ts';
+import { readAtomically, writeAtomically } from '../transactions/multi-key.ts';
 import { expiryCommands } from './expiry.ts';
 import { inspectionCommands } from './inspection.ts';
 import { renameCommands } from './rename.ts';
@@ -17,22 +19,36 @@ function sum(counts: readonly number[]): number {
   return counts.reduce((total, count) => total + count, 0);
 }
 
+const deleteKeys: MultiKeyWrite = {
+  step: 1,
+  traits: { declaresAllKeys: true },
+  handler: (call, args) =>
+    andThen(
+      writeEach(call, args.slice(1), (key) => andThen(deleteKey(call, key), oneIfExists)),
+      sum,
+    ),
+  combine: (counts) => sum(counts.map(Number)),
+};
+
 /** DEL and UNLINK. Returns the number of keys that existed. */
 const del: Handler = (call, args) => {
   if (args.length === 2) return andThen(deleteKey(call, argument(args, 1)), oneIfExists);
-  return andThen(
-    writeEach(call, args.slice(1), (key) => andThen(deleteKey(call, key), oneIfExists)),
-    sum,
-  );
+  return writeAtomically(call, args, deleteKeys);
+};
+
+const countKeys: MultiKeyRead = {
+  handler: (call, args) =>
+    andThen(
+      readEach(call, args.slice(1), (key) => andThen(lookUpAny(call, key, true), oneIfExists)),
+      sum,
+    ),
+  toReply: (_call, values) => sum(values.map(oneIfExists)),
 };
 
 /** EXISTS and TOUCH. Returns the number of keys that exist, counting a repeated key each time. */
 const exists: Handler = (call, args) => {
   if (args.length === 2) return andThen(lookUpAny(call, argument(args, 1)), oneIfExists);
-  return andThen(
-    readEach(call, args.slice(1), (key) => andThen(lookUpAny(call, key, true), oneIfExists)),
-    sum,
-  );
+  return readAtomically(call, args, countKeys);
 };
 
 function oneIfExists(current: VisibleValue | undefined): number {

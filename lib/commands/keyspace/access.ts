@@ -98,17 +98,8 @@ export function readValue(
   return andThen(readAny(call, key, borrows), onlyString);
 }
 
-/** Like `readValue`, but treats keys of other types as missing, as MGET does. */
-export function readString(
-  call: CommandContext,
-  key: Buffer,
-): MaybePromise<VisibleValue | undefined> {
-  return andThen(readAny(call, key, false), (current) =>
-    isCollection(current) ? undefined : current,
-  );
-}
-
-function readAny(
+/** Like `readValue`, but accepts a key of any type. */
+export function readAny(
   call: CommandContext,
   key: Buffer,
   borrows: boolean,
@@ -135,6 +126,19 @@ export function notifyIfMissing(
     if (current === undefined) notifyKeyMiss(call, owned, db);
     return current;
   });
+}
+
+/** Counts a keyspace hit or miss for a value that was read by other means than `lookUpAny`. */
+export function countLookup(
+  call: CommandContext,
+  key: Buffer,
+  found: VisibleValue | undefined,
+): void {
+  if (found !== undefined) call.statistics.hit();
+  else {
+    call.statistics.miss();
+    notifyKeyMiss(call, key);
+  }
 }
 
 /** Returns the value as a bulk reply, or null for a missing key. */

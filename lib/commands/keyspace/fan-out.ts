@@ -88,7 +88,7 @@ function uncertainIfPartial(failures: readonly unknown[], keysCount: number): un
 }
 
 /** True if the error guarantees that the write was not applied. */
-function isDefiniteFailure(failure: unknown): boolean {
+export function isDefiniteFailure(failure: unknown): boolean {
   if (failure instanceof StoreError) return failure.code !== 'unknown';
   return failure instanceof RedisError && failure.code !== 'uncertain';
 }

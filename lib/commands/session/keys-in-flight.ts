@@ -30,6 +30,9 @@ export function routeOf(
   keys: readonly Buffer[],
   routingVersion: number,
 ): CommandRoute {
+  // A refused MSET or DEL is repeated key by key, and later commands must stay behind that too.
+  if (keys.length > 1 && (path === 'overwrite' || path === 'change'))
+    return { path, routingVersion, isUnique: true };
   const [first] = keys;
   const slot =
     path !== 'read' && first !== undefined && keys.length > 1 ? slotOf(first) : undefined;

@@ -1,4 +1,4 @@
-/** MGET, MSET and MSETNX. MGET and MSET perform one operation per key, while MSETNX is atomic. */
+/** MGET, MSET and MSETNX. Only MSETNX is refused where it cannot be atomic. */
 
 import { RedisError } from '../../base/errors.ts';
 import { hashableKey } from '../../base/hashable.ts';
@@ -11,6 +11,7 @@ import { allArgumentKeys, alternateArgumentKeys } from '../metadata/command-meta
 import { argument } from '../protocol/arguments.ts';
 import { wrongArgumentCount } from '../protocol/errors.ts';
 import { atomicOnlyHandler } from '../transactions/atomic-handler.ts';
+import { type MultiKeyWrite, writeAtomically } from '../transactions/multi-key.ts';
 import { mget } from './mget.ts';
 
 function exists(call: CommandContext, key: Buffer): MaybePromise<boolean> {
@@ -42,9 +43,19 @@ function setEach(
   );
 }
 
+const setKeys: MultiKeyWrite = {
+  step: 2,
+  traits: { overwrites: true, declaresAllKeys: true },
+  handler: (call, args) => {
+    const { keys, values } = parsePairs(args, 'mset');
+    return andThen(setEach(call, keys, values), () => ok);
+  },
+  combine: () => ok,
+};
+
 const mset: Handler = (call, args) => {
-  const { keys, values } = parsePairs(args, 'mset');
-  return andThen(setEach(call, keys, values), () => ok);
+  if (args.length % 2 === 0) throw new RedisError(wrongArgumentCount('mset'));
+  return writeAtomically(call, args, setKeys);
 };
 
 /** Sets all keys if none of them exists. */

@@ -11,6 +11,8 @@ import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import type { Record } from '../../model/causal/record.ts';
+import { isSameSet } from '../../model/ring/preference-list.ts';
+import { slotOf } from '../../model/ring/slots.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import type { Element } from '../../storage/engine/element-keys.ts';
 import type { Store } from '../../storage/engine/store.ts';
@@ -20,13 +22,16 @@ import type { Replica } from '../../storage/replica/replica.ts';
 import { clusterDatabase } from '../../storage/replica/rows/slot-counts.ts';
 import type { KeyScanner } from '../../storage/replica/scanner.ts';
 import type {
+  AtomicReadResult,
   DatabaseCounts,
+  GroupReader,
   KeyExplanation,
   KeyScanPage,
   KeysCoordinator,
   KeyspaceReader,
   KeyspaceScope,
   PlainReadOptions,
+  QuorumOverrides,
   ReadOptions,
 } from './common/coordinator.ts';
 import type { DamageTracker } from './common/damage-tracker.ts';
@@ -46,6 +51,7 @@ import type { UnreplicatedTransactions } from './common/unreplicated-transaction
 import { explainKey } from './explain.ts';
 import { countKeyReplicas } from './key-replica-count.ts';
 import type { MasterSlots } from './master-slots.ts';
+import { AtomicReads } from './reads/atomic-reads.ts';
 import { countSiblings, type DigestReads } from './reads/digest-reads.ts';
 import { flushRing } from './ring-flush.ts';
 import { countRingKeys, randomKeyOfRing, scanRing } from './ring-scan.ts';
@@ -109,14 +115,16 @@ export interface RingCoordinatorOptions {
   readonly masterSlots?: MasterSlots | undefined;
 }
 
-export class RingCoordinator implements KeyspaceReader {
+export class RingCoordinator implements KeyspaceReader, GroupReader {
   readonly #deps: RingCoordinatorDeps;
   readonly #options: RingCoordinatorOptions;
   readonly #reads: DigestReads;
+  readonly #atomicReads: AtomicReads;
 
   constructor(deps: RingCoordinatorDeps, reads: DigestReads, options: RingCoordinatorOptions) {
     this.#deps = deps;
     this.#reads = reads;
+    this.#atomicReads = new AtomicReads(deps, reads, (key, start) => this.#run(key, start));
     this.#options = options;
   }
 
@@ -152,6 +160,34 @@ export class RingCoordinator implements KeyspaceReader {
     }
     const r = options?.r ?? this.quorum(db).r;
     return this.#run(recordKey, () => this.#reads.readRecord(recordKey, r));
+  }
+
+  isAvailableGroup(db: number, keys: readonly Buffer[], quorums: QuorumOverrides): boolean {
+    const { ring } = this.#deps;
+    let owners: readonly number[] | undefined;
+    for (const key of keys) {
+      for (const set of ring.ownerSets(slotOf(key))) {
+        owners ??= set;
+        if (set !== owners && !isSameSet(set, owners)) return false;
+      }
+      // If all members are owners, the ring has only one group.
+      if (ring.layouts.length === 1 && owners?.length === ring.active.length) break;
+    }
+    if (owners === undefined) return false;
+    const defaults = this.quorum(db);
+    const { r = defaults.r, w = defaults.w } = quorums;
+    return 2 * Math.min(r, w) > owners.length && ring.countWritable(owners) >= Math.max(r, w);
+  }
+
+  readGroup(
+    db: number,
+    keys: readonly Buffer[],
+    r: number | undefined,
+  ): MaybePromise<AtomicReadResult> {
+    const { counts, locator } = this.#deps;
+    counts.reads += keys.length;
+    const recordKeys = keys.map((key) => locator.locate(db, key));
+    return this.#atomicReads.read(recordKeys, r ?? this.quorum(db).r);
   }
 
   #run<T>({ slot }: RecordKey, start: () => MaybePromise<T>): MaybePromise<T> {

@@ -34,6 +34,7 @@ export class LockTable {
   readonly #queues = new Map<number, LockQueue>();
   readonly #granted = new Fifo<LockRequest>();
   #isNotifying = false;
+  #isAhead = false;
 
   get isEmpty(): boolean {
     return this.#holders.size === 0;
@@ -44,7 +45,7 @@ export class LockTable {
   }
 
   lastWaiterFor(lockId: number): LockRequest | undefined {
-    return this.#queues.size === 0 ? undefined : this.#queues.get(lockId)?.last;
+    return this.#queues.size === 0 || this.#isAhead ? undefined : this.#queues.get(lockId)?.last;
   }
 
   /** Calls `request.onLocked` once it holds all its locks, which may be immediately. */
@@ -56,15 +57,32 @@ export class LockTable {
         continue;
       }
       const queue = this.#queues.get(id) ?? { waiting: new Fifo(), last: request };
-      queue.waiting.push(request);
-      queue.last = request;
+      if (this.#isAhead && request.lockIds.length === 1) queue.waiting.unshift(request);
+      else {
+        queue.waiting.push(request);
+        queue.last = request;
+      }
       this.#queues.set(id, queue);
       request.awaitedLocks += 1;
     }
     if (request.awaitedLocks === 0) request.onLocked();
   }
 
-  release({ lockIds }: LockRequest): void {
+  /**
+   * Lets a holder pass its locks to the single-lock requests that `start` makes, ahead of the
+   * waiters. Such requests hold nothing while they wait, so they cannot deadlock.
+   */
+  ahead<T>(start: () => T): T {
+    const wasAhead = this.#isAhead;
+    this.#isAhead = true;
+    try {
+      return start();
+    } finally {
+      this.#isAhead = wasAhead;
+    }
+  }
+
+  release({ lockIds }: Pick<LockRequest, 'lockIds'>): void {
     for (const id of lockIds) {
       const waiting = this.#queues.size === 0 ? undefined : this.#queues.get(id)?.waiting;
       const next = waiting?.shift();

@@ -6,21 +6,27 @@
 import { pooledCopy } from '../../base/bytes.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { andThen } from '../../base/maybe-promise.ts';
+import type { Timers } from '../../base/runtime/interfaces.ts';
 import type { Record } from '../../model/causal/record.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import type { Element } from '../../storage/engine/element-keys.ts';
 import type { KeyLocator } from '../../storage/records/record-key.ts';
 import type {
+  AtomicReadResult,
   Coordinator,
   DatabaseCounts,
+  GroupReader,
   KeyExplanation,
   KeyScanPage,
+  KeySnapshot,
   KeysCoordinator,
   KeyspaceReader,
   KeyspaceScope,
+  MultiKeyAccess,
   PlainReadOptions,
   PutRequest,
+  QuorumOverrides,
   ReadOptions,
   UpdateResult,
   WriteOptions,
@@ -29,18 +35,20 @@ import type { KeyWrite } from './key-request.ts';
 import { KeyRequest } from './key-request.ts';
 import type { LockTable } from './lock-table.ts';
 import { keyLockId } from './lock-table.ts';
+import { LockedSnapshot } from './locked-snapshot.ts';
 import type { RequestOrigin } from './write-request.ts';
 
 export interface NodeCoordinatorDeps {
   readonly locator: KeyLocator;
   readonly locks: LockTable;
   readonly singleNode: KeyspaceReader;
-  readonly ring: KeyspaceReader;
+  readonly ring: KeyspaceReader & GroupReader;
   isSingleNode(): boolean;
   submit(request: KeyRequest): MaybePromise<UpdateResult>;
 }
 
-export class NodeCoordinator implements Coordinator {
+export class NodeCoordinator implements Coordinator, MultiKeyAccess {
+  readonly multiKey: MultiKeyAccess = this;
   readonly #deps: NodeCoordinatorDeps;
   readonly #origin: RequestOrigin;
 
@@ -88,6 +96,37 @@ export class NodeCoordinator implements Coordinator {
     return this.#afterWrites(key, (owned) => reader.readRecord(db, owned, options));
   }
 
+  isAvailableGroup(db: number, keys: readonly Buffer[], quorums: QuorumOverrides): boolean {
+    return this.#deps.ring.isAvailableGroup(db, keys, quorums);
+  }
+
+  readGroup(
+    db: number,
+    keys: readonly Buffer[],
+    r: number | undefined,
+  ): MaybePromise<AtomicReadResult> {
+    return this.#deps.ring.readGroup(db, keys, r);
+  }
+
+  openSnapshot(db: number, keys: readonly Buffer[], timers: Timers): MaybePromise<KeySnapshot> {
+    const { locator, locks } = this.#deps;
+    const snapshot = new LockedSnapshot(
+      { locator, locks, timers, read: (key) => this.#reader().read(db, key) },
+      keys,
+    );
+    locks.acquire(snapshot);
+    return snapshot.opened;
+  }
+
+  lock(key: Buffer): MaybePromise<() => void> {
+    const { locator, locks } = this.#deps;
+    return locks.lock([keyLockId(locator.hashOf(key))]);
+  }
+
+  ahead<T>(start: () => T): T {
+    return this.#deps.locks.ahead(start);
+  }
+
   /**
    * On a single node, a pipelined read starts before the writes ahead of it have replied, so it must
    * queue behind those that are still loading. In a ring it waits for their replies instead.
@@ -99,7 +138,9 @@ export class NodeCoordinator implements Coordinator {
   #afterWrites<T>(key: Buffer, read: (key: Buffer) => MaybePromise<T>): MaybePromise<T> {
     const { locator, locks } = this.#deps;
     const lockId = keyLockId(locator.hashOf(key));
-    if (locks.holderOf(lockId) === undefined) return read(key);
+    const holder = locks.holderOf(lockId);
+    if (holder === undefined) return read(key);
+    if (holder instanceof LockedSnapshot && !locks.lastWaiterFor(lockId)) return read(key);
     const owned = pooledCopy(key);
     return locks.inTurn([lockId], () => read(owned));
   }
@@ -131,7 +172,7 @@ export class NodeCoordinator implements Coordinator {
   }
 
   flush(dbs: readonly number[]): MaybePromise<void> {
-    return this.#reader().flush(dbs);
+    return this.#afterAllWrites(() => this.#reader().flush(dbs));
   }
 
   quorum(db: number): { readonly n: number; readonly r: number; readonly w: number } {

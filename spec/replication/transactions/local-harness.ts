@@ -76,7 +76,7 @@ export class LocalTransactionHarness {
         locator,
         locks,
         singleNode: reader,
-        ring: reader,
+        ring: Object.assign(reader, { isAvailableGroup: () => false, readGroup: () => [] }),
         isSingleNode,
         submit: (request) => pipeline.submit(request),
       },

@@ -8,6 +8,7 @@
  */
 
 import type { MaybePromise } from '../../../base/maybe-promise.ts';
+import type { Timers } from '../../../base/runtime/interfaces.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import type { VersionVector } from '../../../model/causal/version-vector.ts';
 import type { Update, VisibleValue } from '../../../model/strings/update.ts';
@@ -122,7 +123,51 @@ export interface PeerRef {
 /** The coordinator of a set of keys: this node, a peer, or 'cross-shard' if they do not share one. */
 export type KeysCoordinator = 'here' | 'cross-shard' | PeerRef;
 
+/** The values of several keys, in order. */
+export type KeyValues = readonly (VisibleValue | undefined)[];
+
+/** `contended` means that writes kept changing the keys while they were read. */
+export type AtomicReadResult = KeyValues | 'contended' | 'too-large';
+
+/** A connection's quorums, where they differ from the defaults. */
+export interface QuorumOverrides {
+  readonly r: number | undefined;
+  readonly w: number | undefined;
+}
+
+/** Reads in a ring from a group, which is all partitions with the same owners. */
+export interface GroupReader {
+  /** True if the keys are in one group, and R and W are majorities that its owners can provide. */
+  isAvailableGroup(db: number, keys: readonly Buffer[], quorums: QuorumOverrides): boolean;
+  /** Reads keys of one group atomically, without locks. */
+  readGroup(
+    db: number,
+    keys: readonly Buffer[],
+    r: number | undefined,
+  ): MaybePromise<AtomicReadResult>;
+}
+
+/** The values that a list of keys had at one time. */
+export interface KeySnapshot {
+  /** Indexes must be read in ascending order. */
+  read(index: number): MaybePromise<VisibleValue | undefined>;
+  close(): void;
+}
+
+/** What multi-key commands need to be atomic. The methods declared here are for a single node. */
+export interface MultiKeyAccess extends GroupReader {
+  /** Retains `keys` until the snapshot is closed. */
+  openSnapshot(db: number, keys: readonly Buffer[], timers: Timers): MaybePromise<KeySnapshot>;
+  /** Queues for the key's lock, and returns a function that releases it. */
+  lock(key: Buffer): MaybePromise<() => void>;
+  /** The single-key writes that `start` submits go ahead of the requests waiting for their keys. */
+  ahead<T>(start: () => T): T;
+}
+
 export interface Coordinator {
+  /** Absent inside a transaction, which is atomic already. */
+  readonly multiKey?: MultiKeyAccess;
+
   /** Returns N, capped at the number of members, and this node's default R and W for `db`. */
   quorum(db: number): { readonly n: number; readonly r: number; readonly w: number };
 
@@ -176,4 +221,4 @@ export interface Coordinator {
 }
 
 /** The operations that do not pass through the write pipeline. */
-export type KeyspaceReader = Omit<Coordinator, 'update' | 'put'>;
+export type KeyspaceReader = Omit<Coordinator, 'update' | 'put' | 'multiKey'>;

@@ -34,7 +34,7 @@ import { QuorumRead, type QuorumReadDeps } from './quorum-read.ts';
 import { compareStatus, stateDigest, writeComparison } from './read-messages.ts';
 import { writeBack } from './write-back.ts';
 
-interface DigestReadDeps extends QuorumReadDeps {
+export interface DigestReadDeps extends QuorumReadDeps {
   readonly expiries: ExpiryBarrier;
 }
 
@@ -275,7 +275,7 @@ function readQuorum<T>(
     .then((record) => mapper.finalize(mapper.fromMerged(record, true)));
 }
 
-function visibleBySlowestClock(
+export function visibleBySlowestClock(
   deps: { readonly expiries: ExpiryBarrier; readonly replica: Replica },
   record: Record,
 ): VisibleValue | undefined {

@@ -1,0 +1,302 @@
+/**
+ * Makes MSET, DEL, MGET and EXISTS atomic where that costs no availability: on a single node, and for
+ * keys of one group while its majority quorums are reachable. Otherwise they run key by key.
+ */
+
+import { hasCode, isUnavailable, StoreError } from '../../base/errors.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
+import {
+  andThen,
+  Deferred,
+  isExpected,
+  isPromise,
+  noop,
+  runWithCallbacks,
+} from '../../base/maybe-promise.ts';
+import { yieldToEventLoop } from '../../base/runtime/time-slicing.ts';
+import { ErrorReply, oversizedReply, type Reply } from '../../redis/resp/reply.ts';
+import type {
+  AtomicReadResult,
+  KeyValues,
+  MultiKeyAccess,
+} from '../../replication/coordinator/common/coordinator.ts';
+import { NoResponseError } from '../../replication/coordinator/common/quorum-errors.ts';
+import type {
+  TransactionOptions,
+  TransactionTraits,
+} from '../../replication/transactions/transaction.ts';
+import type { CommandContext, Handler } from '../core/command.ts';
+import { RemoteBatch } from '../forwarding/forwarded-batch.ts';
+import { countLookup } from '../keyspace/access.ts';
+import { isDefiniteFailure, writeEach } from '../keyspace/fan-out.ts';
+import { argument, retainArguments } from '../protocol/arguments.ts';
+import { RelayedError } from '../protocol/errors.ts';
+import { contextInTransaction, submitTransaction } from './atomic-handler.ts';
+
+/** A transaction holds the old values of all its keys in memory, and executes in one tick. */
+const maxTransactionKeys = 1024;
+/** In a ring, a transaction is replicated in one message. */
+const maxRingWriteBytes = 16 * 1024 * 1024;
+/** While a read waits for its locks, it tries again without them at this interval. */
+const unlockedRetryMs = 80;
+
+const readTraits: TransactionTraits = { declaresAllKeys: true };
+
+export interface MultiKeyWrite {
+  /** The number of arguments for each key, including the key. */
+  readonly step: number;
+  readonly traits: TransactionTraits;
+  /** Writes the keys, either within a transaction or one by one. */
+  readonly handler: Handler;
+  /** Combines the replies for parts of the request. */
+  combine(replies: readonly Reply[]): Reply;
+}
+
+export interface MultiKeyRead {
+  /** Reads the keys, either within a transaction or one by one. */
+  readonly handler: Handler;
+  toReply(call: CommandContext, values: KeyValues, keys: readonly Buffer[]): MaybePromise<Reply>;
+}
+
+/** A connection that tracks causal contexts reads and writes each key with its own context. */
+export function multiKeyAccessOf({
+  coordinator,
+  session,
+}: CommandContext): MultiKeyAccess | undefined {
+  return session.contexts === undefined ? coordinator.multiKey : undefined;
+}
+
+export function writeAtomically(
+  call: CommandContext,
+  args: readonly Buffer[],
+  write: MultiKeyWrite,
+): MaybePromise<Reply> {
+  const access = multiKeyAccessOf(call);
+  if (access === undefined || args.length === 1 + write.step) return write.handler(call, args);
+  const keys = keysOf(args, write.step);
+  if (!call.deps.cluster.isMultiNode) {
+    return keys.length > maxTransactionKeys
+      ? writeInSlices(call, args, write, access)
+      : writeLocally(call, args, write, access);
+  }
+  const bytes = args.reduce((sum, { length }) => sum + length, 0);
+  return bytes <= maxRingWriteBytes && isOneGroup(call, keys, access)
+    ? writeInRing(call, retainArguments(args), write)
+    : write.handler(call, args);
+}
+
+function keysOf(args: readonly Buffer[], step: number): readonly Buffer[] {
+  const keys: Buffer[] = [];
+  for (let at = 1; at < args.length; at += step) keys.push(argument(args, at));
+  return keys;
+}
+
+function isOneGroup(
+  { session }: CommandContext,
+  keys: readonly Buffer[],
+  access: MultiKeyAccess,
+): boolean {
+  return keys.length <= maxTransactionKeys && access.isAvailableGroup(session.db, keys, session);
+}
+
+function writeInRing(
+  call: CommandContext,
+  args: readonly Buffer[],
+  write: MultiKeyWrite,
+): MaybePromise<Reply> {
+  const { health, settings, system } = call.deps;
+  const sinceMs = system.clock.monotonicMs();
+  return recover(
+    () => submit(call, args, write, (inside) => write.handler(inside, args)),
+    (error) => {
+      // After a stall, the client may have continued elsewhere (rule: no stale execution).
+      if (health.stalledSince(sinceMs)) throw error;
+      if (isDefiniteFailure(error)) return write.handler(call, args);
+      // Like SET, an unanswered MSET continues on fallbacks. If they refuse it, it stays uncertain.
+      const isInTime = system.clock.monotonicMs() - sinceMs < settings.number('request-timeout-ms');
+      if (!(error instanceof NoResponseError && write.traits.overwrites && isInTime)) throw error;
+      return recover(
+        () => write.handler(call, args),
+        () => {
+          throw error;
+        },
+      );
+    },
+  );
+}
+
+function writeLocally(
+  call: CommandContext,
+  borrowedArgs: readonly Buffer[],
+  write: MultiKeyWrite,
+  access: MultiKeyAccess,
+): MaybePromise<Reply> {
+  let args = borrowedArgs;
+  const reply = recover(
+    () => submit(call, args, write, (inside) => write.handler(inside, args)),
+    (error) => {
+      if (!maySucceedKeyByKey(error)) throw error;
+      return access.ahead(() => write.handler(call, args));
+    },
+  );
+  if (isPromise(reply) && !isExpected(reply)) args = retainArguments(args);
+  return reply;
+}
+
+/** True if a single node refused a transaction for a corrupt row, its size or a joining node. */
+function maySucceedKeyByKey(error: unknown): boolean {
+  if (error instanceof StoreError) return error.code === 'corrupt';
+  return hasCode(error, 'aborted') || isUnavailable(error);
+}
+
+/**
+ * Runs a large write on a single node as several transactions. They all join the lock queues in one
+ * tick, so any other request on their keys runs before or after all of them. Each is queued between
+ * two gates, which are opened one at a time so that requests on other keys can run in between.
+ */
+async function writeInSlices(
+  call: CommandContext,
+  args: readonly Buffer[],
+  write: MultiKeyWrite,
+  access: MultiKeyAccess,
+): Promise<Reply> {
+  const name = argument(args, 0);
+  const sliceArguments = maxTransactionKeys * write.step;
+  const gates: MaybePromise<() => void>[] = [];
+  const replies: Deferred<Reply>[] = [];
+  for (let at = 1; at < args.length; at += sliceArguments) {
+    const part = [name, ...args.slice(at, at + sliceArguments)];
+    const reply = new Deferred<Reply>();
+    gates.push(access.lock(argument(args, at)));
+    reply.resolveWith(() => writeLocally(call, part, write, access));
+    gates.push(access.lock(argument(args, at)));
+    replies.push(reply);
+  }
+  for (const gate of gates) {
+    const open = await gate;
+    open();
+    await yieldToEventLoop(call.deps.system.timers);
+  }
+  try {
+    return write.combine(await Promise.all(replies));
+  } catch (error) {
+    // Fails with UNCERTAIN if some of the keys were written.
+    await writeEach(
+      call,
+      keysOf(args, write.step),
+      (_, at) => replies[Math.floor(at / maxTransactionKeys)],
+    );
+    throw error;
+  }
+}
+
+/** A single node needs no help: reads that start in one tick all queue behind the same writes. */
+export function readAtomically(
+  call: CommandContext,
+  borrowedArgs: readonly Buffer[],
+  read: MultiKeyRead,
+): MaybePromise<Reply> {
+  const { deps, session } = call;
+  const access = deps.cluster.isMultiNode && borrowedArgs.length > 2 && multiKeyAccessOf(call);
+  if (!access || !isOneGroup(call, borrowedArgs.slice(1), access))
+    return read.handler(call, borrowedArgs);
+  const args = retainArguments(borrowedArgs);
+  const keys = args.slice(1);
+  const readUnlocked = (): MaybePromise<AtomicReadResult> =>
+    access.readGroup(session.db, keys, session.r);
+  const toReply = (result: AtomicReadResult): MaybePromise<Reply> => {
+    if (typeof result === 'string') return read.handler(call, args);
+    for (let at = 0; at < keys.length; at += 1) countLookup(call, argument(keys, at), result[at]);
+    return read.toReply(call, result, keys);
+  };
+  deps.keyspace.prefetch(keys);
+  return andThen(readUnlocked(), (result) => {
+    if (result !== 'contended') return toReply(result);
+    return readContended(call, args, read, readUnlocked).then((outcome) =>
+      typeof outcome === 'object' && 'reply' in outcome ? outcome.reply : toReply(outcome),
+    );
+  });
+}
+
+/**
+ * Reads in a transaction, which writers cannot starve. Its locks may depend on a hung node, so
+ * unlocked reads continue meanwhile. The result is `contended` if the transaction is refused.
+ */
+function readContended(
+  call: CommandContext,
+  args: readonly Buffer[],
+  { handler }: MultiKeyRead,
+  readUnlocked: () => MaybePromise<AtomicReadResult>,
+): Deferred<AtomicReadResult | { readonly reply: Reply }> {
+  const outcome = new Deferred<AtomicReadResult | { readonly reply: Reply }>();
+  const body = (inside: CommandContext): MaybePromise<Reply> =>
+    outcome.pending ? handler(inside, args) : null;
+  runWithCallbacks(
+    () => submit(call, args, { step: 1, traits: readTraits }, body),
+    (reply) => outcome.resolve(reply === oversizedReply ? 'too-large' : { reply }),
+    (error) => (isDefiniteFailure(error) ? outcome.resolve('contended') : outcome.reject(error)),
+  );
+  const onResult = (result: AtomicReadResult): void => {
+    if (result === 'contended') call.deps.system.timers.after(unlockedRetryMs, retry);
+    else outcome.resolve(result);
+  };
+  const retry = (): void => {
+    if (outcome.pending) runWithCallbacks(readUnlocked, onResult, noop);
+  };
+  onResult('contended');
+  return outcome;
+}
+
+function submit(
+  call: CommandContext,
+  args: readonly Buffer[],
+  { step, traits }: Pick<MultiKeyWrite, 'step' | 'traits'>,
+  body: (inside: CommandContext) => MaybePromise<Reply>,
+): MaybePromise<Reply> {
+  const { deps, session } = call;
+  const { db, r, w } = session;
+  const keys = keysOf(args, step);
+  // Only the client's node can tell which invalidations NOLOOP suppresses.
+  const staysHere =
+    !deps.cluster.isMultiNode ||
+    (session.caching?.noLoop === true && deps.keyspace.transactions.mayRunHere(db, keys));
+  const options: TransactionOptions<Reply> = {
+    keys: keys.map((key) => ({ db, key })),
+    r,
+    w,
+    recipient: session,
+    isReadOnly: traits === readTraits,
+    traits,
+    remote: staysHere
+      ? undefined
+      : new RemoteBatch(
+          call,
+          () => ({ watched: [], commands: [args], isCounted: true }),
+          onlyReply,
+        ),
+  };
+  deps.keyspace.prefetch(keys);
+  return submitTransaction(call, options, (txn) =>
+    txn.once(() => body(contextInTransaction(call, txn))),
+  );
+}
+
+function onlyReply(replies: Reply): Reply {
+  const reply: Reply = Array.isArray(replies) ? replies[0] : replies;
+  if (reply instanceof ErrorReply) throw new RelayedError(reply);
+  return reply;
+}
+
+/** Calls `onError` if `start` fails before its result is expected (see `Deferred`). */
+function recover(
+  start: () => MaybePromise<Reply>,
+  onError: (error: unknown) => MaybePromise<Reply>,
+): MaybePromise<Reply> {
+  let reply: MaybePromise<Reply>;
+  try {
+    reply = start();
+  } catch (error) {
+    return onError(error);
+  }
+  return isPromise(reply) && !isExpected(reply) ? reply.then(undefined, onError) : reply;
+}
