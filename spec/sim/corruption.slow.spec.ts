@@ -44,6 +44,7 @@ describe('a corrupt row on the coordinator', () => {
     { setup: [small], lines: [`HDEL ${key} b`, `HLEN ${key}`] },
     { setup: [small], lines: [`DEL ${key}`, `HSET ${key} c 3`] },
     { setup: [small], lines: [`SET ${key} text`, `DEL ${key}`] },
+    { setup: [`SET ${key} 41`], lines: [`INCR ${key}`] },
     { setup: [`RPUSH ${key} a b`], lines: [`LPOP ${key}`] },
     { setup: chunked, lines: [`HLEN ${key}`, `HLEN ${key}`] },
   ];

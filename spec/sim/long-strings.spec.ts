@@ -97,7 +97,8 @@ describe('queued string edits in a ring', () => {
     const ring = await new SimRing(7, { nodes: 3, directives }).bootstrap();
     for (const node of [1, 2]) ring.pause(node);
     const fromMs = ring.time.nowMs;
-    const replies = numbers.map(() => ring.connect(0).send('APPEND', 'text', 'x'));
+    // The timeout starts at admission, and an idle node admits 32 requests at once.
+    const replies = numbers.slice(0, 32).map(() => ring.connect(0).send('APPEND', 'text', 'x'));
     for (const reply of await ring.time.run(Promise.all(replies))) {
       expect(reply).to.match(/^-UN(AVAILABLE|CERTAIN) /);
     }

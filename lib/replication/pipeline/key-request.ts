@@ -86,10 +86,8 @@ export class KeyRequest extends WriteRequest<UpdateResult> {
   /** True if the write may replace a corrupt record that cannot be repaired. */
   get replacesCorrupt(): boolean {
     if (this.access !== 'modify') return this.access === 'overwrite';
-    // In a ring, the quorum read has supplied the value.
-    return (
-      !this.isSingleNode || (this.write.op === 'update' && this.write.update.kind === 'delete')
-    );
+    // A ring must repair the record instead, because a leaf check does not supply its value.
+    return this.isSingleNode && this.write.op === 'update' && this.write.update.kind === 'delete';
   }
 
   /**
