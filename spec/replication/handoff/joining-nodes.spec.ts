@@ -1,8 +1,7 @@
 import { expect } from 'chai';
 import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
 import { joinChange, nodeIdOf, ReplicationHarness } from '../coordinator/replication-harness.ts';
-
-const quorum = { w: 2, r: 2 };
+import { executeOn } from '../pipeline/pipeline-harness.ts';
 
 describe('writes while nodes are joining', () => {
   it('complete without delay while the new members are still starting', async () => {
@@ -16,11 +15,9 @@ describe('writes while nodes are joining', () => {
     const write = async (text: string): Promise<void> => {
       const update = { kind: 'set', bytes: Buffer.from(text), expireAtMs: 0 } as const;
       for (const [index, recordKey] of recordKeys.entries()) {
-        const { operations } = harness.node('abc'[index % 3] ?? 'a');
+        const node = harness.node('abc'[index % 3] ?? 'a');
         const startedAtMs = harness.time.nowMs;
-        await harness.time.run(
-          Promise.resolve(operations.update(recordKey, update, quorum, undefined)),
-        );
+        await harness.time.run(executeOn(node, recordKey, update));
         expect(harness.time.nowMs - startedAtMs).to.be.below(20);
       }
     };

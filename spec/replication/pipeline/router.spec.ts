@@ -121,7 +121,7 @@ describe('routing', () => {
 
   it('does not let a later write overtake one that is being rerouted', async () => {
     failForwards(notCoordinator);
-    const first = requests.SET();
+    const first = outcomeOf(requests.SET);
     await harness.time.advance(3);
     await harness.time.run(
       Promise.all([first, origin.operations.coordinator.update(0, key, setTo('2'))]),
