@@ -222,11 +222,24 @@ describe('a mixed-version ring', () => {
       let key: string;
 
       beforeEach(async () => {
-        ring = await startRing(1, 3, (node) => (node === 0 ? sender : coordinator) === current);
-        for (let tag = 0, owner: unknown = 'n1'; owner === 'n1'; tag += 1) {
+        const isUpgraded = (node: number) => (node === 0 ? sender : coordinator) === current;
+        ring = await startRing(1, 3, isUpgraded, { 'peer-silence-ms': '10000' });
+        for (let tag = 0, owners = ''; owners !== 'n2,n3,n1'; tag += 1) {
+          expect(tag).to.be.below(1000);
           key = `{${tag}}`;
-          [owner] = (await ring.run(0, 'DYN.RING', 'OWNERS', key)) as string[];
+          owners = String(await ring.run(0, 'DYN.RING', 'OWNERS', key));
         }
+      });
+
+      it('makes a returning coordinator wait for a write sent to its substitute', async () => {
+        await ring.time.run(ring.stop(1));
+        await ring.time.advance(200);
+        ring.network.hold('n1', 'n3');
+        const delayed = ring.connect(0).send('INCR', key);
+        const next = ring.start(1).then(() => ring.connect(1).send('INCR', key));
+        await ring.time.advance(1500);
+        ring.network.release('n1', 'n3');
+        expect(await ring.time.run(Promise.all([delayed, next]))).to.deep.equal([1, 2]);
       });
 
       it('deletes only the siblings that a tracking connection has seen', async () => {

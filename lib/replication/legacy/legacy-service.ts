@@ -121,7 +121,7 @@ function runBatch(deps: LegacyServiceDeps, { body, delayedMs }: PeerRequest): Ma
   const deadlineMs = system.clock.monotonicMs() + commandTimeouts * settings().timeoutMs;
   const submit = (): MaybePromise<Buffer> => {
     if (system.clock.monotonicMs() > deadlineMs) throw requestTimeoutError();
-    return forwardedTransactions.track(runCommands(commands, undefined));
+    return forwardedTransactions.track(runCommands(commands, undefined, deadlineMs));
   };
   return leadership.isServing ? submit() : leadership.run(submit);
 }

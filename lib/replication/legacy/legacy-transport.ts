@@ -27,16 +27,17 @@ import {
   legacyStatus,
 } from './legacy-messages.ts';
 
+/** The protocol is known from the handshake, whereas capabilities arrive only with a ping. */
+const legacyProtocol = 1;
+
 type Send = (kind: number, body: Buffer) => Deferred<Buffer>;
 
 export function createLegacyTransport(deps: LegacyForwarderDeps, read: ReadRecord): Transport {
   const { leadership, ring, transport } = deps;
   const forwarder = new LegacyForwarder(deps, read);
   const call: Transport['call'] = (peer, kind, body, timeoutMs, onPart) => {
-    const member = ring.numberOf(peer);
-    // A member is down until its first ping, before which its capabilities are only assumed.
-    if (member === undefined || ring.supports(member, 'pipeline') || ring.isDown(member))
-      return transport.call(peer, kind, body, timeoutMs, onPart);
+    const member = transport.protocolOf(peer) === legacyProtocol ? ring.numberOf(peer) : undefined;
+    if (member === undefined) return transport.call(peer, kind, body, timeoutMs, onPart);
     const send: Send = (sentKind, sent) => transport.call(peer, sentKind, sent, timeoutMs);
     const heartbeat = body.length < minHeartbeatBytes ? noop : () => leadership.heartbeat();
     switch (kind) {
