@@ -40,7 +40,7 @@ export interface ForwardServiceDeps {
 export type RunCommands = (
   commands: Buffer,
   traits: TransactionTraits | undefined,
-  deadlineMs: number,
+  deadlineMs?: number,
 ) => MaybePromise<Buffer>;
 
 /** Allowed error in the measured age of a message, whose clock token may be a ping interval old. */
