@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { Deferred } from '../../../lib/base/maybe-promise.ts';
 import { plainSibling } from '../../../lib/model/causal/record.ts';
 import type { Store } from '../../../lib/storage/engine/store.ts';
 import { FlushTimestamps } from '../../../lib/storage/records/flush-timestamps.ts';
@@ -71,8 +72,11 @@ describe('collection cache', () => {
     const dot = { actor: 8, timestamp: 5 };
     const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from('now'))] };
     const latest = () => elements.collections.peek(meta)?.lastUncommitted;
-    const onApplied = () => expect(latest()).to.equal(recordKey);
-    await harness.run(staging.merge([{ recordKey, record }], onApplied, 'peer'));
+    // The callback runs just before the write, so look at the collection a microtask later.
+    const uncommitted = new Deferred<unknown>();
+    const onMerged = () => queueMicrotask(() => uncommitted.resolve(latest()));
+    await harness.run(staging.merge([{ recordKey, record }], onMerged, 'peer'));
+    expect(await uncommitted).to.equal(recordKey);
     expect([elements.collections.countOf(meta), latest()]).to.deep.equal([1, undefined]);
     await harness.end();
   });
