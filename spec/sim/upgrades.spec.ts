@@ -220,9 +220,11 @@ describe('a mixed-version ring', () => {
     describe(`when ${sender} forwards to ${coordinator}`, () => {
       let ring: SimRing;
       let key: string;
+      let versions: unknown[];
 
       beforeEach(async () => {
-        const isUpgraded = (node: number) => (node === 0 ? sender : coordinator) === current;
+        versions = [sender, coordinator, coordinator];
+        const isUpgraded = (node: number) => versions[node] === current;
         ring = await startRing(1, 3, isUpgraded, { 'peer-silence-ms': '10000' });
         for (let tag = 0, owners = ''; owners !== 'n2,n3,n1'; tag += 1) {
           expect(tag).to.be.below(1000);
@@ -234,6 +236,8 @@ describe('a mixed-version ring', () => {
       it('makes a returning coordinator wait for a write sent to its substitute', async () => {
         await ring.time.run(ring.stop(1));
         await ring.time.advance(200);
+        // That release requests leadership without a probe, so the substitute yields at once.
+        versions[1] = old;
         ring.network.hold('n1', 'n3');
         const delayed = ring.connect(0).send('INCR', key);
         const next = ring.start(1).then(() => ring.connect(1).send('INCR', key));
