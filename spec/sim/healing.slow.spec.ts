@@ -46,7 +46,10 @@ describe('background repair and cleanup', () => {
     await ring.startAll();
     await ring.until(() => areEqual(ring), 10_000, 'all replicas are equal');
     const sent = await sumOf(ring, 'sync_records_sent');
-    expect(sent).to.be.within(41, 60);
+    // The stale node sends its own versions too, if it happens to start the exchange.
+    const sentByStale = Number((await ring.info(2)).get('sync_records_sent'));
+    expect(sentByStale).to.be.at.most(keys.length);
+    expect(sent - sentByStale).to.be.within(41, 60);
     await ring.time.advance(120_000);
     expect(await sumOf(ring, 'sync_records_sent'), 'after convergence').to.equal(sent);
   });

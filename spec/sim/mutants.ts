@@ -153,8 +153,8 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/pipeline/router.ts',
-        find: "if (request.access === 'overwrite') retries",
-        replace: "if (request.access !== 'modify') retries",
+        find: 'if (this.#mayRepeat(request))',
+        replace: "if (this.#mayRepeat(request) || request.access === 'context')",
       },
     ],
   },

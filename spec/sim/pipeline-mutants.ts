@@ -6,7 +6,7 @@ export const pipelineMutants: readonly Mutant[] = [
   {
     name: 'P1',
     why: 'a key is not read from the quorum although its Merkle leaf differs',
-    only: 'linear',
+    only: 'transfers',
     edits: [
       {
         file: 'lib/replication/pipeline/leaf-checks.ts',
@@ -56,9 +56,12 @@ export const pipelineMutants: readonly Mutant[] = [
     only: 'transfers',
     edits: [
       {
-        file: 'lib/replication/pipeline/leases.ts',
-        find: 'if (!isOwn) this.#deps.commitMessages.flush();',
-        replace: '',
+        file: 'lib/replication/pipeline/quorum-commit.ts',
+        find: 'commitMessages.add(owner, this, length);',
+        replace:
+          'const body = this.#body;\n' +
+          'const add = () => { this.#body = body; commitMessages.add(owner, this, length); };\n' +
+          'if (header.leaseId === 0) add(); else this.#deps.system.timers.after(5, add);',
       },
     ],
   },
@@ -69,7 +72,7 @@ export const pipelineMutants: readonly Mutant[] = [
       {
         file: 'lib/replication/pipeline/router.ts',
         find: 'else if (!request.isReadOnly) return false;',
-        replace: "else if (request.access === 'context') return false;",
+        replace: "else if (request.access !== 'modify') return false;",
       },
     ],
   },
