@@ -17,7 +17,7 @@ interface Stamp {
 }
 
 /**
- * Keyed by the identity of `KeyElements.seen`. Every write replaces that vector and a rollback
+ * Keyed by the identity of `KeyElements.pinSeen`. Every write replaces that vector and a rollback
  * restores it, so stamps need no invalidation or undo.
  */
 const stamps = new WeakMap<VersionVector, Stamp>();
@@ -29,7 +29,8 @@ function findStamp(elements: KeyElements): string | undefined {
 
 /** Returns a token that changes with every element write except silent ones. */
 export function issueContentStamp(elements: KeyElements): string {
-  const { seen, size } = elements;
+  const { size } = elements;
+  const seen = elements.pinSeen();
   const text =
     findStamp(elements) ?? `${size}/${seen.map(({ actor, timestamp }) => `${actor}.${timestamp}`)}`;
   stamps.set(seen, { text, size });
@@ -52,6 +53,6 @@ export function writeSilently(
 ): string | undefined {
   const text = findStamp(elements);
   const before = value === undefined ? elements.delete(name) : elements.set(name, value);
-  if (text !== undefined) stamps.set(elements.seen, { text, size: elements.size });
+  if (text !== undefined) stamps.set(elements.pinSeen(), { text, size: elements.size });
   return before;
 }

@@ -164,6 +164,11 @@ export class KeyElements {
     return this.#collection().seen;
   }
 
+  /** See `Collection.pinSeen`. A rollback restores the same object. */
+  pinSeen(): VersionVector {
+    return this.#collection().pinSeen();
+  }
+
   get size(): number {
     return this.#summary()?.size ?? this.#elements()?.size ?? 0;
   }

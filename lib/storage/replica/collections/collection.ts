@@ -119,6 +119,13 @@ export class Collection {
     this.#latestTimestamp = 0;
   }
 
+  /** Returns `seen`, which then stays the same object until the next write. */
+  pinSeen(): VersionVector {
+    const { seen } = this;
+    this.seen = seen;
+    return seen;
+  }
+
   /** Joins `vv` into `seen`. */
   markSeen(vv: VersionVector): void {
     for (const dot of vv) {
