@@ -1,4 +1,5 @@
 /** Fuzz targets for the messages of the write pipeline. */
+
 import { ByteReader, CodecError } from '../../lib/base/byte-reader.ts';
 import { ByteWriter } from '../../lib/base/byte-writer.ts';
 import { emptyBytes } from '../../lib/base/bytes.ts';

@@ -2,6 +2,7 @@
  * The list of all fuzz targets. LevelDB table files are tested separately
  * (`storage/level/table-check.spec.ts`).
  */
+
 import { clientTargets } from './client-targets.ts';
 import { diskTargets } from './disk-targets.ts';
 import { memberTargets } from './member-targets.ts';

@@ -1,4 +1,5 @@
 /** The kinds of simulation that a campaign can be limited to, and how each one runs a seed. */
+
 import { simulateAmnesia } from './amnesia.ts';
 import { simulateBootstrap } from './bootstrap.ts';
 import { simulateCarts } from './carts.ts';

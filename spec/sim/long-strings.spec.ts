@@ -1,4 +1,5 @@
 /** Small edits to a long string, which is rewritten in full on every write. */
+
 import { expect } from 'chai';
 import type { CommandArg } from './sim-connection.ts';
 import { SimRing } from './sim-ring.ts';

@@ -1,4 +1,5 @@
 /** Atomicity and availability of MSET, MGET, DEL and EXISTS. */
+
 import { expect } from 'chai';
 import { transactionKinds } from '../../lib/replication/transactions/peer-kinds.ts';
 import { corruptRow, lastRowOf, restartNode } from './corruption.ts';

@@ -5,6 +5,7 @@
  *   K1  MGET returns the same value for all keys, and DEL and EXISTS count all keys or none
  *   K2  no command fails, however contended the keys are
  */
+
 import type { SeededRandom } from './seeded-random.ts';
 import type { SimRing } from './sim-ring.ts';
 import type { SimOutcome } from './simulate.ts';

@@ -3,6 +3,7 @@
  * disk, cache or queue. `asyncReplies` defers each result to a later tick, `lag` delays execution
  * as well, and `keyErrors` makes operations on a key fail.
  */
+
 import { expect } from 'chai';
 import { mapKey, ownedCopy } from '../../lib/base/bytes.ts';
 import { andThen, Deferred, type MaybePromise } from '../../lib/base/maybe-promise.ts';

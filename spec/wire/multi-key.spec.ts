@@ -1,4 +1,5 @@
 /** Atomicity and side effects of MSET, MGET and DEL. */
+
 import { expect } from 'chai';
 import { Redis } from 'ioredis';
 import { captureKeyEvents } from '../support/key-events.ts';

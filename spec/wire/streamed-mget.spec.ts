@@ -1,4 +1,5 @@
 /** Isolation and error handling of an MGET that is large enough to be streamed. */
+
 import { expect } from 'chai';
 import { encodeRequest, RawClient } from '../support/raw-client.ts';
 import { until, useRing } from '../support/ring-process.ts';

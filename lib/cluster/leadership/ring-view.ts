@@ -3,6 +3,7 @@
  * are reachable. Members are identified by numbers that are never reused, so in-flight operations
  * survive a layout change.
  */
+
 import { RedisError } from '../../base/errors.ts';
 import { Deferred } from '../../base/maybe-promise.ts';
 import type { Layout } from '../../model/ring/layout.ts';
@@ -183,8 +184,10 @@ export class RingView {
 
   /** Like `isDisputed`, for a request that was routed with the given layout version. */
   isDisputedFor(version: number): boolean {
-    return this.#topology.isDisputed((id) => !this.isDown(this.#assignNumber(id)), version);
+    return this.#topology.isDisputed(this.#isUp, version);
   }
+
+  readonly #isUp = (id: string): boolean => !this.isDown(this.#assignNumber(id));
 
   status(member: number): PeerStatus {
     return member === this.self ? 'up' : this.#deps.health.status(member);

@@ -16,6 +16,7 @@
  *
  * Invariant: an adopted layout is on disk before anything depends on it.
  */
+
 import { andThen, type Deferred, type MaybePromise, noop } from '../../base/maybe-promise.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import type { Layout } from '../../model/ring/layout.ts';
@@ -174,9 +175,10 @@ export class Topology {
     if (!this.#hasRetired) return false;
     // Check all known nodes: a node that left in an earlier change may not know about the latest
     // one.
-    return [...this.#ids].some(
-      (id) => id !== this.selfId && isUp(id) && this.progressOf(id).oldest < version,
-    );
+    for (const id of this.#ids) {
+      if (id !== this.selfId && this.progressOf(id).oldest < version && isUp(id)) return true;
+    }
+    return false;
   }
 
   /**

@@ -37,7 +37,7 @@ import { argument } from '../protocol/arguments.ts';
 import { RelayedError } from '../protocol/errors.ts';
 import type { WatchedKey } from '../session/session.ts';
 
-const initialBufferBytes = 256;
+const initialBufferBytes = 128;
 const batchModes = { mayStop: 1, isCounted: 2 } as const;
 const reportsReadsFlag = 4;
 
@@ -228,8 +228,8 @@ export function decodeBatch(source: Buffer): ForwardedBatch {
 function readList<T>(reader: ByteReader, readOne: () => T): T[] {
   const count = reader.varint();
   reader.ensureAvailable(count);
-  const items: T[] = [];
-  for (let index = 0; index < count; index += 1) items.push(readOne());
+  const items = new Array<T>(count);
+  for (let index = 0; index < count; index += 1) items[index] = readOne();
   return items;
 }
 

@@ -1,4 +1,5 @@
 /** DEL, UNLINK, EXISTS, TOUCH and TYPE. */
+
 import { andThen } from '../../base/maybe-promise.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import { SimpleString } from '../../redis/resp/reply.ts';

@@ -9,6 +9,7 @@
  * If a write is rejected for some keys but not for others, the command cannot claim that nothing
  * was written (rule: write outcomes), so it fails with UNCERTAIN.
  */
+
 import { RedisError, StoreError } from '../../base/errors.ts';
 import { Deferred, isPromise, type MaybePromise } from '../../base/maybe-promise.ts';
 import { NotLoadedError, type Transaction } from '../../replication/transactions/transaction.ts';

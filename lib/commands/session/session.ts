@@ -101,8 +101,7 @@ export class Session implements PopRecipient {
   queueFailed = false;
   /** The approximate memory of the queue, limited by client-query-buffer-limit. */
   queuedBytes = 0;
-  /** The keys under WATCH, indexed by `databaseKeyId`. */
-  watched = new Map<string, WatchedKey>();
+  #watched: Map<string, WatchedKey> | undefined;
 
   /** Undefined until the client first subscribes. */
   subscriptions: ClientSubscriptions | undefined;
@@ -154,6 +153,12 @@ export class Session implements PopRecipient {
     this.source = address;
     this.localAddress = localAddress;
     this.createdAtMs = nowMonotonicMs;
+  }
+
+  /** The keys under WATCH, indexed by `databaseKeyId`. */
+  get watched(): Map<string, WatchedKey> {
+    this.#watched ??= new Map();
+    return this.#watched;
   }
 
   get isDisconnected(): boolean {

@@ -3,6 +3,7 @@
  * next values are read only after the client has taken the previous ones. A single node reads them
  * from a snapshot.
  */
+
 import { hashableKey } from '../../base/hashable.ts';
 import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
 import { yieldToEventLoop } from '../../base/runtime/time-slicing.ts';

@@ -243,7 +243,7 @@ export function atomicOnlyHandler(
 }
 
 /** Unwraps the reply of a single-command batch. Throws if the command failed. */
-function unwrapSingleReply(reply: Reply): Reply {
+export function unwrapSingleReply(reply: Reply): Reply {
   if (!Array.isArray(reply)) return reply;
   const [only = null]: readonly Reply[] = reply;
   if (only instanceof ErrorReply) throw new RelayedError(only);

@@ -7,6 +7,7 @@
  * like a modification, which can abort a transaction but never lets one commit wrongly (rule: silent
  * writes).
  */
+
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 

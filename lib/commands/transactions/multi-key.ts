@@ -14,7 +14,7 @@ import {
   runWithCallbacks,
 } from '../../base/maybe-promise.ts';
 import { yieldToEventLoop } from '../../base/runtime/time-slicing.ts';
-import { ErrorReply, oversizedReply, type Reply } from '../../redis/resp/reply.ts';
+import { ok, oversizedReply, type Reply } from '../../redis/resp/reply.ts';
 import type {
   AtomicReadResult,
   KeyValues,
@@ -29,9 +29,9 @@ import type { CommandContext, Handler } from '../core/command.ts';
 import { RemoteBatch } from '../forwarding/forwarded-batch.ts';
 import { countLookup } from '../keyspace/access.ts';
 import { isDefiniteFailure, writeEach } from '../keyspace/fan-out.ts';
+import { recordWriteForWait } from '../keyspace/key-effects.ts';
 import { argument, retainArguments } from '../protocol/arguments.ts';
-import { RelayedError } from '../protocol/errors.ts';
-import { contextInTransaction, submitTransaction } from './atomic-handler.ts';
+import { contextInTransaction, submitTransaction, unwrapSingleReply } from './atomic-handler.ts';
 
 /** A transaction holds the old values of all its keys in memory, and executes in one tick. */
 const maxTransactionKeys = 1024;
@@ -107,7 +107,13 @@ function writeInRing(
   const { health, settings, system } = call.deps;
   const sinceMs = system.clock.monotonicMs();
   return recover(
-    () => submit(call, args, write, (inside) => write.handler(inside, args)),
+    () =>
+      submit(
+        call,
+        () => args,
+        write,
+        (inside) => write.handler(inside, args),
+      ),
     (error) => {
       // After a stall, the client may have continued elsewhere (rule: no stale execution).
       if (health.stalledSince(sinceMs)) throw error;
@@ -133,7 +139,13 @@ function writeLocally(
 ): MaybePromise<Reply> {
   let args = borrowedArgs;
   const reply = recover(
-    () => submit(call, args, write, (inside) => write.handler(inside, args)),
+    () =>
+      submit(
+        call,
+        () => args,
+        write,
+        (inside) => write.handler(inside, args),
+      ),
     (error) => {
       if (!maySucceedKeyByKey(error)) throw error;
       return access.ahead(() => write.handler(call, args));
@@ -232,7 +244,7 @@ function readContended(
   const body = (inside: CommandContext): MaybePromise<Reply> =>
     outcome.pending ? handler(inside, args) : null;
   runWithCallbacks(
-    () => submit(call, args, { step: 1, traits: readTraits }, body),
+    () => submit(call, () => args, { step: 1, traits: readTraits }, body),
     (reply) => outcome.resolve(reply === oversizedReply ? 'too-large' : { reply }),
     (error) => (isDefiniteFailure(error) ? outcome.resolve('contended') : outcome.reject(error)),
   );
@@ -249,13 +261,16 @@ function readContended(
 
 function submit(
   call: CommandContext,
-  args: readonly Buffer[],
+  currentArgs: () => readonly Buffer[],
   { step, traits }: Pick<MultiKeyWrite, 'step' | 'traits'>,
   body: (inside: CommandContext) => MaybePromise<Reply>,
 ): MaybePromise<Reply> {
   const { deps, session } = call;
   const { db, r, w } = session;
+  const args = currentArgs();
   const keys = keysOf(args, step);
+  const isPlain = traits.overwrites === true && !call.notifier.isActive;
+  if (isPlain) for (const key of keys) recordWriteForWait(call, db, key);
   // Only the client's node can tell which invalidations NOLOOP suppresses.
   const staysHere =
     !deps.cluster.isMultiNode ||
@@ -267,24 +282,21 @@ function submit(
     recipient: session,
     isReadOnly: traits === readTraits,
     traits,
+    plainSets: isPlain
+      ? { result: ok, valueAt: (index) => argument(currentArgs(), 2 + 2 * index) }
+      : undefined,
     remote: staysHere
       ? undefined
       : new RemoteBatch(
           call,
           () => ({ watched: [], commands: [args], isCounted: true }),
-          onlyReply,
+          unwrapSingleReply,
         ),
   };
   deps.keyspace.prefetch(keys);
   return submitTransaction(call, options, (txn) =>
     txn.once(() => body(contextInTransaction(call, txn))),
   );
-}
-
-function onlyReply(replies: Reply): Reply {
-  const reply: Reply = Array.isArray(replies) ? replies[0] : replies;
-  if (reply instanceof ErrorReply) throw new RelayedError(reply);
-  return reply;
 }
 
 /** Calls `onError` if `start` fails before its result is expected (see `Deferred`). */

@@ -25,7 +25,7 @@ export class Batch {
   readonly first: WriteRequest;
   /** The distinct keys of the requests. */
   readonly recordKeys: readonly RecordKey[];
-  /** The highest R that a request specifies, and whether any uses the default. */
+  /** The highest R among the requests that read, and whether any uses the default. */
   readonly maxR: number = 0;
   readonly usesDefaultR: boolean = false;
   /** Undefined for a request that executes without locks. */
@@ -46,7 +46,8 @@ export class Batch {
     this.requests = requests;
     this.first = requests[0] as WriteRequest;
     this.owner = owner;
-    for (const { r } of requests) {
+    for (const { access, r } of requests) {
+      if (access !== 'modify') continue;
       if (r === undefined) this.usesDefaultR = true;
       else this.maxR = Math.max(this.maxR, r);
     }

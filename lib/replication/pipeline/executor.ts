@@ -3,14 +3,14 @@
  * collections in place, and its changes are undone if it fails, is refused or must be run again.
  */
 
+import { appendItem } from '../../base/arrays.ts';
 import { NotCoordinator } from '../../base/errors.ts';
 import { andThen, isPromise } from '../../base/maybe-promise.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import { sleepFor } from '../../base/runtime/interfaces.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
-import type { ReplicaStore } from '../../storage/replica/record-store.ts';
+import type { ReplicaStore, StagedRow } from '../../storage/replica/record-store.ts';
 import type { LeadershipView } from '../coordinator/common/deps.ts';
-import { BlindSetResult } from '../coordinator/common/update-core.ts';
 import { StepCache } from '../transactions/step-cache.ts';
 import { TransactionAttempt } from '../transactions/transaction-attempt.ts';
 import type { TransactionBackend } from '../transactions/transaction-backend.ts';
@@ -19,7 +19,6 @@ import type { ExecutedTransaction } from './commit.ts';
 import { newMemberNotReadyError } from './commit.ts';
 import type { ExecutionContext } from './execution.ts';
 import { Execution } from './execution.ts';
-import { KeyRequest } from './key-request.ts';
 import { lockRetryMs } from './lease-scheduler.ts';
 import type { LoadedRecords } from './loaded-records.ts';
 import { TransactionRequest } from './transaction-request.ts';
@@ -80,7 +79,7 @@ export class Executor {
       if (nowMs > endAtMs || mustWait(records, request)) batch.defer(request);
       else if (records.isSpeculative) this.#run(records, request, undefined);
       else if (nowMs > request.deadlineMs) request.fail(requestTimeoutError());
-      else if (!(records.isLocalOnly && this.tryOverwrite(request, batch))) {
+      else if (!(records.areLocal(request) && this.tryOverwrite(request, batch))) {
         const edits = this.#editsAfter(requests, at, nowMs);
         at += edits?.length ?? 0;
         this.#run(records, request, edits);
@@ -90,19 +89,23 @@ export class Executor {
   }
 
   /**
-   * Executes a plain SET of a cached string without decoding the record that it replaces. Returns
+   * Executes plain SETs of cached strings without decoding the records that they replace. Returns
    * false, having changed nothing, if the request must be executed in full.
    */
   tryOverwrite(request: WriteRequest, batch: Batch | undefined): boolean {
-    if (!(request instanceof KeyRequest)) return false;
     const { records } = this.#deps;
-    const { blindValue, recordKey } = request;
-    if (blindValue === undefined || (batch !== undefined && this.#isStale(request))) return false;
-    const staged = records.stageOverwrite(recordKey, blindValue);
-    if (staged === undefined) return false;
+    if (request.access !== 'overwrite' || (batch !== undefined && this.#isStale(request)))
+      return false;
+    let rows: StagedRow[] = [];
+    for (const recordKey of request.recordKeys) {
+      const value = request.plainValueAt(rows.length);
+      const staged = value && records.stageOverwrite(recordKey, value);
+      if (staged === undefined) return false;
+      rows = appendItem(rows, staged);
+    }
     const execution = new Execution(this.#context, request, batch, records);
-    execution.rows = [staged];
-    execution.value = new BlindSetResult(staged.row);
+    execution.rows = rows;
+    execution.value = request.plainResult(rows);
     try {
       execution.commitWith(this.#commit);
     } catch (error) {

@@ -7,12 +7,18 @@ import { emptyBytes } from '../../base/bytes.ts';
 import type { Record, Sibling } from '../../model/causal/record.ts';
 import { coversDot } from '../../model/causal/version-vector.ts';
 import { holdsCollection } from '../../model/causal/visibility.ts';
+import type { VisibleValue } from '../../model/strings/update.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
+import type { StagedRow } from '../../storage/replica/record-store.ts';
 import type { StagedRecord } from '../../storage/replica/staged-record.ts';
 import { copyPutRequest, copyUpdate } from '../coordinator/common/borrowed.ts';
 import type { UpdateResult } from '../coordinator/common/coordinator.ts';
 import type { BlindSet } from '../coordinator/common/update-core.ts';
-import { executeSecondRound, isBlindSet } from '../coordinator/common/update-core.ts';
+import {
+  BlindSetResult,
+  executeSecondRound,
+  isBlindSet,
+} from '../coordinator/common/update-core.ts';
 import type { TransactionAttempt } from '../transactions/transaction-attempt.ts';
 import type { ForwardedKeyWrite } from './forward-messages.ts';
 import { decodeUpdateResult } from './forward-messages.ts';
@@ -76,11 +82,14 @@ export class KeyRequest extends WriteRequest<UpdateResult> {
     return write.op === 'put' ? (write.request.value?.length ?? 0) : write.first.bytes.length;
   }
 
-  /** The new value, if neither the write nor its result depends on the old one. */
-  get blindValue(): BlindSet | undefined {
+  plainValueAt(): VisibleValue | undefined {
     const { write } = this;
     if (this.access !== 'overwrite' || write.op !== 'update') return undefined;
     return write.options?.detectsCreation === true ? undefined : (write.update as BlindSet);
+  }
+
+  plainResult(rows: readonly StagedRow[]): UpdateResult {
+    return new BlindSetResult(rows[0]?.row ?? emptyBytes);
   }
 
   /** True if the write may replace a corrupt record that cannot be repaired. */

@@ -86,9 +86,12 @@ export class LeaseClient {
 
   async acquire(recordKeys: readonly RecordKey[]): Promise<Lease> {
     const { ring, leadership, system, transport } = this.#deps;
+    const grantors = new Map<number, number>();
     const byOwner = new Map<number, RecordKey[]>();
     for (const recordKey of recordKeys) {
-      const owner = ownerRoutes(this.#deps, recordKey)[0] ?? ring.self;
+      const owner =
+        ring.coordinatorOf(recordKey.slot) ?? ownerRoutes(this.#deps, recordKey)[0] ?? ring.self;
+      grantors.set(recordKey.slot, owner);
       const lent = byOwner.get(owner);
       if (lent === undefined) byOwner.set(owner, [recordKey]);
       else lent.push(recordKey);
@@ -132,12 +135,7 @@ export class LeaseClient {
       const nowMs = system.clock.monotonicMs();
       return [...endsAtMs.values()].every((endAtMs) => nowMs <= endAtMs);
     };
-    const [grantor] = byOwner.keys();
-    if (byOwner.size < 2) return { id, isValid, renew, release, grantorOf: () => grantor };
-    const grantors = new Map(
-      [...byOwner].flatMap(([owner, lent]) => lent.map(({ id }) => [id, owner])),
-    );
-    return { id, isValid, renew, release, grantorOf: ({ id: key }) => grantors.get(key) };
+    return { id, isValid, renew, release, grantorOf: ({ slot }) => grantors.get(slot) };
   }
 
   /** Sorts by node id, because member numbers differ from node to node. */

@@ -58,9 +58,12 @@ export class LoadedRecords implements RecordSource {
     this.#openLoaded = openLoaded;
   }
 
-  /** True if the records are exactly those of the local replica. */
-  get isLocalOnly(): boolean {
-    return this.#known === undefined && this.store === this.#deps.records;
+  /** True if the request's records are exactly those of the local replica. */
+  areLocal({ recordKeys }: WriteRequest): boolean {
+    if (this.store !== this.#deps.records) return false;
+    if (this.#known !== undefined)
+      for (const { id } of recordKeys) if (this.#known.has(id)) return false;
+    return true;
   }
 
   get isSpeculative(): boolean {

@@ -169,18 +169,18 @@ class BatchLoad implements LeafCheckListener, RequestWait {
       await quorum.repairIfCorrupt(recordKey);
       return;
     }
+    const isOptional = requests.every(({ access }) => access !== 'modify');
     try {
       const found = await quorum.read(recordKey, {
         r: batchReadQuorum(this.#deps, this.#batch, recordKey),
         preferredR: this.#preferredR(recordKey),
         grantor: lease?.grantorOf(recordKey),
-        writesBack: recordKeys.length > 1,
+        writesBack: recordKeys.length > 1 && !isOptional,
         isOverwrite: requests.every(({ access }) => access === 'overwrite'),
       });
       this.#known ??= new Map();
       this.#known.set(recordKey.id, found);
     } catch (error) {
-      const isOptional = requests.every(({ access }) => access !== 'modify');
       if (!isOptional || !hasCode(error, 'unavailable')) throw error;
     }
   }

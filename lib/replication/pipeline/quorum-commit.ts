@@ -110,7 +110,8 @@ export class QuorumCommit implements BatchedRequest, CommitWaiter, RequestWait {
 
   #hideUntilSettled(): void {
     const { read, rows } = this.#executed;
-    const keys = read.length > 1 && new Set(rows.map(({ recordKey }) => topLevelKeyId(recordKey)));
+    const keys =
+      read.length !== 1 && new Set(rows.map(({ recordKey }) => topLevelKeyId(recordKey)));
     if (!keys || keys.size === 1) return;
     this.#settled = new Deferred();
     this.#deps.unreplicated.track(keys, this.#settled);

@@ -6,6 +6,7 @@
 import { assert } from '../../base/assert.ts';
 import { RedisError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
+import type { VisibleValue } from '../../model/strings/update.ts';
 import type { KeyLocator, RecordKey } from '../../storage/records/record-key.ts';
 import { distinctKeys } from '../../storage/records/record-key.ts';
 import { StepCache } from '../transactions/step-cache.ts';
@@ -80,6 +81,17 @@ export class TransactionRequest<T = unknown> extends WriteRequest<T> {
 
   ignoresValue(recordKey: RecordKey): boolean {
     return this.access === 'overwrite' || this.options.ignoresValue?.(recordKey) === true;
+  }
+
+  plainValueAt(index: number): VisibleValue | undefined {
+    const { keys, plainSets } = this.options;
+    // With a repeated key, the indexes no longer match.
+    if (plainSets === undefined || keys.length !== this.recordKeys.length) return undefined;
+    return { bytes: plainSets.valueAt(index), expireAtMs: 0 };
+  }
+
+  plainResult(): T | undefined {
+    return this.options.plainSets?.result;
   }
 
   execute(txn: TransactionAttempt): T {

@@ -4,7 +4,9 @@ import { RedisError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { Deferred } from '../../base/maybe-promise.ts';
 import type { System, Timer } from '../../base/runtime/interfaces.ts';
+import type { VisibleValue } from '../../model/strings/update.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
+import type { StagedRow } from '../../storage/replica/record-store.ts';
 import { timeoutForSize } from '../coordinator/common/deadlines.ts';
 import type { OperationSettings } from '../coordinator/common/deps.ts';
 import type { TimeoutListener, TimeoutQueue } from '../coordinator/common/timeout-queue.ts';
@@ -105,6 +107,10 @@ export abstract class WriteRequest<T = unknown> implements TimeoutListener {
 
   /** Runs the request. It may be called again, and must affect nothing but `txn`. */
   abstract execute(txn: TransactionAttempt): T;
+  /** Returns the new value of the key at `index`, if the request consists of plain SETs only. */
+  abstract plainValueAt(index: number): VisibleValue | undefined;
+  /** Returns the result of such a request. */
+  abstract plainResult(rows: readonly StagedRow[]): unknown;
   /** True if the request does not depend on the key's current value (sloppy-quorum.ts). */
   abstract ignoresValue(recordKey: RecordKey): boolean;
   /** Copies any borrowed buffers, because the request outlives the call that submitted it. */

@@ -7,7 +7,7 @@
  * twice rather than a hundred times.
  */
 
-import { mapDefined } from '../../base/arrays.ts';
+import { appendItem, mapDefined } from '../../base/arrays.ts';
 import { maxBorrowedBytes, pooledCopy, sameBytes } from '../../base/bytes.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
@@ -374,7 +374,7 @@ export class TransactionView implements Coordinator, TransactionChanges {
     const known = this.#openedElement(recordKey);
     if (known !== undefined) return known;
     const staged = this.#stagedOf(recordKey);
-    this.#elements.push(staged);
+    this.#elements = appendItem(this.#elements, staged);
     this.#elementsById?.set(recordKey.id, staged);
     return staged;
   }
@@ -438,14 +438,15 @@ export class TransactionView implements Coordinator, TransactionChanges {
     const collection = staged.accessedCollection;
     const before = staged.isChanged ? staged.record : undefined;
     const popped = this.#taking;
-    if (collection === undefined) this.#changes.push({ staged, before, record, undo, popped });
+    if (collection === undefined)
+      this.#changes = appendItem(this.#changes, { staged, before, record, undo, popped });
     else {
       const { state } = collection;
       const restore = (): void => {
         collection.restore(state);
         undo?.();
       };
-      this.#changes.push({ staged, before, record, undo: restore, popped });
+      this.#changes = appendItem(this.#changes, { staged, before, record, undo: restore, popped });
       if (!collection.applyVersionVector(record.vv)) collection.isStale = true;
     }
     staged.change(record);

@@ -186,6 +186,11 @@ export interface TransactionOptions<T = unknown> {
   readonly target?: Buffer | undefined;
   /** For a forwarded transaction, the monotonic time at which its sender stops waiting. */
   readonly deadlineMs?: number | undefined;
+  /**
+   * Set if the body does nothing but a plain SET of each key and returns `result`. The pipeline may
+   * then store the values without running it.
+   */
+  readonly plainSets?: { readonly result: T; valueAt(index: number): Buffer } | undefined;
   /** Produces the result if no reachable node can run the transaction. */
   readonly otherwise?: (() => MaybePromise<T>) | undefined;
 }

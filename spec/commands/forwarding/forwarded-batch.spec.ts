@@ -2,6 +2,7 @@
  * Tests which node runs EXEC and MSETNX in a multi-node ring, and which state is forwarded with
  * them.
  */
+
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { peerErrorTexts } from '../../../lib/base/error-codes.ts';

@@ -2,6 +2,7 @@
  * Tests per-connection command ordering in a ring, where access paths differ in latency. A mock
  * coordinator with a separate delayed queue for each path is compared with a synchronous one.
  */
+
 import { expect } from 'chai';
 import fc from 'fast-check';
 import {

@@ -1,4 +1,5 @@
 /** Tests when the expiry of a value becomes visible to clients. */
+
 import { expect } from 'chai';
 import { ExpiryBarrier } from '../../../lib/replication/coordinator/common/expiry-barrier.ts';
 import { ManualTime } from '../../support/manual-time.ts';

@@ -5,6 +5,7 @@
  * An element is dead once the key's version vector covers it. Deleting a collection of any size is
  * therefore one write, and elements added concurrently survive the delete (rule: collection merge).
  */
+
 import { assert } from '../../../base/assert.ts';
 import { readLatin1 } from '../../../base/bytes.ts';
 import type { Timestamp } from '../../../model/causal/hybrid-clock.ts';
