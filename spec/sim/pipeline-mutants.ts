@@ -30,12 +30,18 @@ export const pipelineMutants: readonly Mutant[] = [
   {
     name: 'P3',
     why: 'a node executes without a lease on a slot that it does not coordinate',
-    only: 'linear-restarts',
+    only: 'linear-healthy',
     edits: [
       {
         file: 'lib/replication/pipeline/locker.ts',
         find: 'ring.coordinatorOf(slot) !== ring.self',
         replace: '!ring.isOwner(slot)',
+      },
+      // Misrouting is otherwise too rare to expose the missing lease.
+      {
+        file: 'lib/replication/pipeline/router.ts',
+        find: 'if (coordinator !== undefined) return coordinator;',
+        replace: 'if (coordinator !== undefined) return ring.self;',
       },
     ],
   },

@@ -19,7 +19,7 @@ const smokeRuns = 24;
  * the seed that last detected the mutant, and continues from there if that seed no longer does.
  */
 const firstSeeds = new Map([
-  ['B7', 183],
+  ['B7', 8],
   ['V2', 33],
   ['B23', 191],
 ]);
