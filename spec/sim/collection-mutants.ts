@@ -32,7 +32,7 @@ export const collectionMutants: readonly Mutant[] = [
   {
     name: 'C3',
     why: 'the coordinator uses its local elements without reading a quorum',
-    only: 'linear',
+    only: 'carts',
     edits: [
       {
         file: 'lib/replication/coordinator/reads/element-reads.ts',
