@@ -1,4 +1,5 @@
 /** Background maintenance: anti-entropy, tombstone purging and version vector pruning. */
+
 import { expect } from 'chai';
 import { SimRing } from './sim-ring.ts';
 

@@ -1,6 +1,7 @@
 /**
  * Random whole-ring simulations, previously failing plans, and checks that mutants are detected.
  */
+
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';

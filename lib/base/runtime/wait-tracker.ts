@@ -2,6 +2,7 @@
  * Records recent long waits by hash slot, so that SLOWLOG can show why a request was slow. A wait
  * below the threshold is ignored at the cost of one comparison.
  */
+
 import type { Clock } from './interfaces.ts';
 
 /**
@@ -23,10 +24,6 @@ interface Wait extends TimeSpan {
   readonly reason: WaitReason;
 }
 
-interface SlotWait extends Wait {
-  readonly slot: number;
-}
-
 /** The disk wait of one batch of writes. */
 interface BatchWait extends Wait {
   readonly slots: ReadonlySet<number>;
@@ -35,13 +32,19 @@ interface BatchWait extends Wait {
 /** Slots share a fixed number of lists, which bounds memory use. */
 const listCount = 256;
 const maxListLength = 32;
+/** An entry consists of the slot, the reason's index, the start and the end. */
+const entryLength = 4;
 
 export class WaitTracker {
   /** Waits shorter than this are ignored. */
   thresholdMs = Number.POSITIVE_INFINITY;
   readonly #clock: Clock;
-  /** The most recent waits for each group of slots, oldest first. */
-  readonly #lists: SlotWait[][] = Array.from({ length: listCount }, () => []);
+  /**
+   * The most recent waits, in one circular list per group of slots. Under heavy load every request
+   * adds one, and objects would live long enough to burden the garbage collector.
+   */
+  #lists: Float64Array | undefined;
+  readonly #nextEntry = new Uint8Array(listCount);
 
   /** The most recent slow batches, oldest first. */
   readonly #writes: BatchWait[] = [];
@@ -57,9 +60,15 @@ export class WaitTracker {
   /** Records that a request on this slot had to wait. */
   record(reason: WaitReason, slot: number, sinceMs: number, untilMs = this.nowMs): void {
     if (untilMs - sinceMs < this.thresholdMs) return;
-    const list = this.#listOf(slot);
-    list.push({ reason, slot, sinceMs, untilMs });
-    if (list.length > maxListLength) list.shift();
+    const list = slot % listCount;
+    const entry = this.#nextEntry[list] ?? 0;
+    const at = (list * maxListLength + entry) * entryLength;
+    this.#nextEntry[list] = (entry + 1) % maxListLength;
+    this.#lists ??= new Float64Array(listCount * maxListLength * entryLength).fill(-1);
+    this.#lists[at] = slot;
+    this.#lists[at + 1] = waitReasons.indexOf(reason);
+    this.#lists[at + 2] = sinceMs;
+    this.#lists[at + 3] = untilMs;
   }
 
   /** Records a wait that has just ended for each of a request's slots. */
@@ -84,7 +93,7 @@ export class WaitTracker {
   during(time: TimeSpan, slots: readonly number[]): ReadonlyMap<WaitReason, number> {
     const waits: Wait[] = [];
     for (const slot of slots) {
-      for (const wait of this.#listOf(slot)) if (wait.slot === slot) waits.push(wait);
+      waits.push(...this.#waitsOn(slot));
       for (const wait of this.#writes) {
         if (overlap(wait, time) && wait.slots.has(slot)) waits.push(wait);
       }
@@ -105,8 +114,15 @@ export class WaitTracker {
     return durations;
   }
 
-  #listOf(slot: number): SlotWait[] {
-    return this.#lists[slot % listCount] as SlotWait[];
+  #waitsOn(slot: number): readonly Wait[] {
+    const waits: Wait[] = [];
+    for (let entry = 0; entry < maxListLength; entry += 1) {
+      const at = ((slot % listCount) * maxListLength + entry) * entryLength;
+      if (this.#lists?.[at] !== slot) continue;
+      const [reason = 0, sinceMs = 0, untilMs = 0] = this.#lists.subarray(at + 1, at + entryLength);
+      waits.push({ reason: waitReasons[reason] as WaitReason, sinceMs, untilMs });
+    }
+    return waits;
   }
 }
 

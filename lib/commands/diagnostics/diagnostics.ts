@@ -1,4 +1,5 @@
 /** Feeds executed commands to MONITOR, and slow commands to SLOWLOG and LATENCY. */
+
 import {
   addListener,
   isPromise,
@@ -25,7 +26,7 @@ import type { CommandCounters } from './statistics.ts';
  * interval has passed.
  */
 const maxPendingSlowCommands = 4000;
-const slowLogFlushIntervalMs = 100;
+const slowLogFlushIntervalMs = 1000;
 
 interface MeasuredCommand extends CommandMetadata {
   readonly counters: CommandCounters;
@@ -102,6 +103,7 @@ export class Diagnostics {
     const nowMs = this.#nowMs;
     this.#nowMs = -1;
     if (this.#pendingSlow.length === 0) return;
+    this.#dropOverflow();
     if (
       this.#pendingSlow.length < maxPendingSlowCommands &&
       nowMs - this.#flushedAtMs < slowLogFlushIntervalMs
@@ -111,12 +113,16 @@ export class Diagnostics {
     this.#flushSlowLog();
   };
 
+  /** Drops the pending commands that newer ones would evict from the log. */
+  #dropOverflow(): void {
+    const skipped = this.#slowLog.skipOverflow(this.#pendingSlow.length);
+    if (skipped > 0) for (const pending of this.#pendingSlow.splice(0, skipped)) pending.end(false);
+  }
+
   #flushSlowLog(): void {
-    const slow = this.#pendingSlow;
-    if (slow.length === 0) return;
-    this.#pendingSlow = [];
-    const skipped = this.#slowLog.skipOverflow(slow.length);
-    for (const [index, pending] of slow.entries()) pending.end(index >= skipped);
+    if (this.#pendingSlow.length === 0) return;
+    this.#dropOverflow();
+    for (const pending of this.#pendingSlow.splice(0)) pending.end(true);
   }
 
   get isMonitored(): boolean {
