@@ -10,6 +10,7 @@
  *
  * Time spent in `base` is attributed to the caller. LevelDB's background threads are not included.
  */
+
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { SourceMap } from 'node:module';
 import { join } from 'node:path';
@@ -73,6 +74,7 @@ const componentByFolder: Readonly<Record<string, Component>> = {
   runtime: 'server',
   commands: 'commands',
   coordinator: 'coordinator',
+  pipeline: 'coordinator',
   transactions: 'coordinator',
   leadership: 'coordinator',
   ring: 'coordinator',

@@ -163,7 +163,7 @@ export const mutants: readonly Mutant[] = [
     why: 'one fallback stands in for two owners and is counted twice toward W',
     edits: [
       {
-        file: 'lib/replication/coordinator/writes/replication.ts',
+        file: 'lib/replication/pipeline/replication.ts',
         find: '!this.#fallbacks.includes(member) && ',
         replace: '',
       },

@@ -14,13 +14,13 @@ import { notifyWhenSettled } from '../../storage/replica/record-store.ts';
 import type { LeadershipView } from '../coordinator/common/deps.ts';
 import { tooFewReplicasError, uncertainWriteError } from '../coordinator/common/quorum-errors.ts';
 import { sendFlush } from '../coordinator/ring-flush.ts';
-import { deferLocalWrite, Replication } from '../coordinator/writes/replication.ts';
 import type { PopEntry } from '../transactions/pop-messages.ts';
 import type { UnackedPops } from '../transactions/unacked-pops.ts';
 import type { Commit, ExecutedTransaction } from './commit.ts';
 import { groupFlushes, newMemberNotReadyError } from './commit.ts';
 import type { QuorumCommitDeps } from './quorum-commit.ts';
 import { QuorumCommit } from './quorum-commit.ts';
+import { deferLocalWrite, Replication } from './replication.ts';
 import { allowsSloppyQuorum, sloppyQuorumError } from './sloppy-quorum.ts';
 import { requestTimeoutError } from './write-request.ts';
 

@@ -13,7 +13,7 @@ import { allocPooled } from '../../base/bytes.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
 import { hash64Equals } from '../../base/keyed-hash.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
-import { andThen } from '../../base/maybe-promise.ts';
+import { andThen, runWithCallbacks } from '../../base/maybe-promise.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
@@ -63,18 +63,29 @@ export class LeafCheck implements BatchedRequest, Hash64 {
   }
 
   onResponse(_target: BatchTarget, status: number, extra: ByteReader): void {
-    const isSame =
-      status === leafStatus.different ? this.#hasCaughtUp(extra) : status === leafStatus.same;
-    if (isSame && this.#awaited > 1) this.#awaited -= 1;
-    else this.#finish(isSame);
+    if (status === leafStatus.different)
+      this.#compareAgain({ low: extra.int32(), high: extra.int32() });
+    else this.#count(status === leafStatus.same);
   }
 
-  /** The peer may only have been faster to commit a write that this node has committed since. */
-  #hasCaughtUp(extra: ByteReader): boolean {
+  /** The peer may only have been faster than this node to commit the same write. */
+  #compareAgain(theirs: Hash64): void {
+    const { store, trees } = this.#deps;
     const { db, slot, hash32 } = this.#recordKey;
-    const theirs = { low: extra.int32(), high: extra.int32() };
-    this.#deps.trees.readLeaf(db, leafIndexOf(slot, hash32), this);
-    return hash64Equals(this, theirs);
+    const matches = (): boolean => {
+      trees.readLeaf(db, leafIndexOf(slot, hash32), this);
+      return hash64Equals(this, theirs);
+    };
+    runWithCallbacks(
+      () => matches() || andThen(store.readable(), matches),
+      (isSame) => this.#count(isSame),
+      () => this.#finish(false),
+    );
+  }
+
+  #count(isSame: boolean): void {
+    if (isSame && this.#awaited > 1) this.#awaited -= 1;
+    else this.#finish(isSame);
   }
 
   onSlow(): void {

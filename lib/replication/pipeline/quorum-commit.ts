@@ -29,13 +29,13 @@ import type {
   RequestBatcher,
 } from '../coordinator/common/request-batcher.ts';
 import type { UnreplicatedTransactions } from '../coordinator/common/unreplicated-transactions.ts';
-import type { ReplicationDeps } from '../coordinator/writes/replication.ts';
-import { deferLocalWrite, Replication } from '../coordinator/writes/replication.ts';
 import type { PopEntry } from '../transactions/pop-messages.ts';
 import type { ExecutedTransaction } from './commit.ts';
 import { commitStatus, encodeCommit } from './commit-messages.ts';
 import { KeyRequest } from './key-request.ts';
 import type { PendingCommits } from './pending-commits.ts';
+import type { ReplicationDeps } from './replication.ts';
+import { deferLocalWrite, Replication } from './replication.ts';
 import { allowsSloppyQuorum } from './sloppy-quorum.ts';
 import type { RequestWait, WriteRequest } from './write-request.ts';
 

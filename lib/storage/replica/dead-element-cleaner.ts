@@ -8,6 +8,7 @@
  * (replication/antientropy/reaper.ts). Otherwise a node that had removed them could recreate the
  * key and resurrect the elements still held by another owner.
  */
+
 import { StoreError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { forEachConcurrently } from '../../base/runtime/for-each-concurrently.ts';
@@ -97,12 +98,19 @@ export class DeadElementCleaner {
     isStopped: () => boolean,
     onInconsistent: (meta: RecordKey) => void,
   ): Promise<void> {
-    const { elements } = this.#replica;
+    const { elements, rows } = this.#replica;
     const report = async (meta: RecordKey): Promise<void> => {
       if (elements.isCollection(meta)) return;
       await this.#loadHidden(meta);
       onInconsistent(meta);
     };
+    // Usually the key's row was merely not cached, and reading it is much cheaper than a scan.
+    await this.#inGroups(elements.takeHidden(), isStopped, async (meta) => {
+      const holdsElements = (row: Buffer | undefined): boolean =>
+        row !== undefined && storedCollectionKind(row) !== 0;
+      if (!(await rows.read(meta, holdsElements, 'read-ignoring-corrupt')))
+        elements.markCleared(meta);
+    });
     await this.#inGroups(elements.takeCleared(), isStopped, async (meta) => {
       if ((await this.#removeFirstPages(meta)) === 'others') await report(meta);
     });

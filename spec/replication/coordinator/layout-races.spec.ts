@@ -5,7 +5,7 @@ import { peerErrorTexts } from '../../../lib/base/error-codes.ts';
 import { Deferred } from '../../../lib/base/maybe-promise.ts';
 import { plainSibling } from '../../../lib/model/causal/record.ts';
 import { scanRing } from '../../../lib/replication/coordinator/ring-scan.ts';
-import { Replication } from '../../../lib/replication/coordinator/writes/replication.ts';
+import { Replication } from '../../../lib/replication/pipeline/replication.ts';
 import type { RecordKey } from '../../../lib/storage/records/record-key.ts';
 import { captureError } from '../../contract/storage-contract.ts';
 import { recordKeyOf } from '../../storage/replica/replica-harness.ts';

@@ -2,6 +2,7 @@
  * Observes every write to collection elements and their keys. It keeps cached collections up to
  * date, wakes blocked commands, and queues keys for background cleanup (dead-element-cleaner.ts).
  */
+
 import { readLatin1 } from '../../../base/bytes.ts';
 import { noop } from '../../../base/maybe-promise.ts';
 import type { Random } from '../../../base/runtime/interfaces.ts';
@@ -97,15 +98,18 @@ export class ElementTracker {
     }
   }
 
-  /** Drains the queue of keys that have leftover or hidden element rows. */
+  /** Drains the queue of keys that have leftover element rows. */
   takeCleared(): readonly RecordKey[] {
-    const hidden = [...this.#hidden.values()].filter((meta) => !this.isCollection(meta));
-    const cleared = [
-      ...new Map([...this.#cleared, ...hidden.map((meta) => [meta.id, meta] as const)]),
-    ];
+    const cleared = [...this.#cleared.values()];
     this.#cleared.clear();
+    return cleared;
+  }
+
+  /** Drains the queue of keys that have received elements and are still not known to be collections. */
+  takeHidden(): readonly RecordKey[] {
+    const hidden = [...this.#hidden.values()].filter((meta) => !this.isCollection(meta));
     this.#hidden.clear();
-    return cleared.map(([, meta]) => meta);
+    return hidden;
   }
 
   /** Drains the queue of live collections that have superseded element rows. */

@@ -13,36 +13,35 @@
  * produced, so resending is idempotent.
  */
 
-import type { RedisError } from '../../../base/errors.ts';
-import {
-  Deferred,
-  type MaybePromise,
-  noop,
-  runWithCallbacks,
-} from '../../../base/maybe-promise.ts';
-import type { AdmissionController } from '../../../base/runtime/admission-controller.ts';
-import type { Record } from '../../../model/causal/record.ts';
-import { decodeRecord } from '../../../model/causal/record-codec.ts';
-import type { CommitWaiter } from '../../../storage/engine/write-batch.ts';
-import type { RecordKey } from '../../../storage/records/record-key.ts';
-import type { HintKind } from '../../../storage/records/record-state.ts';
-import type { HintStore } from '../../../storage/replica/hint-store.ts';
-import type { Replica } from '../../../storage/replica/replica.ts';
-import { timeoutForSize } from '../common/deadlines.ts';
-import type { PeerCallDeps } from '../common/deps.ts';
-import { headerForWrite, isStaleLayoutError } from '../common/message-header.ts';
-import type { OperationCounts } from '../common/operation-counts.ts';
-import { coordinatorKinds } from '../common/peer-kinds.ts';
-import { uncertainWriteError } from '../common/quorum-errors.ts';
+import type { RedisError } from '../../base/errors.ts';
+import { Deferred, type MaybePromise, noop, runWithCallbacks } from '../../base/maybe-promise.ts';
+import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
+import type { Record } from '../../model/causal/record.ts';
+import { decodeRecord } from '../../model/causal/record-codec.ts';
+import type { CommitWaiter } from '../../storage/engine/write-batch.ts';
+import type { RecordKey } from '../../storage/records/record-key.ts';
+import type { HintKind } from '../../storage/records/record-state.ts';
+import type { HintStore } from '../../storage/replica/hint-store.ts';
+import type { Replica } from '../../storage/replica/replica.ts';
+import { timeoutForSize } from '../coordinator/common/deadlines.ts';
+import type { PeerCallDeps } from '../coordinator/common/deps.ts';
+import { headerForWrite, isStaleLayoutError } from '../coordinator/common/message-header.ts';
+import type { OperationCounts } from '../coordinator/common/operation-counts.ts';
+import { coordinatorKinds } from '../coordinator/common/peer-kinds.ts';
+import { uncertainWriteError } from '../coordinator/common/quorum-errors.ts';
 import {
   decodeReplicate,
   decodeReplicateResponse,
   encodeHint,
   encodeReplicate,
   replicateFlags,
-} from '../common/replicate-messages.ts';
-import type { TimeoutEntry, TimeoutListener, TimeoutQueue } from '../common/timeout-queue.ts';
-import { WriteQuorumTracker } from '../common/write-quorum-tracker.ts';
+} from '../coordinator/common/replicate-messages.ts';
+import type {
+  TimeoutEntry,
+  TimeoutListener,
+  TimeoutQueue,
+} from '../coordinator/common/timeout-queue.ts';
+import { WriteQuorumTracker } from '../coordinator/common/write-quorum-tracker.ts';
 
 export interface ReplicationDeps extends PeerCallDeps {
   readonly background: AdmissionController;
