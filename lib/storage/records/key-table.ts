@@ -3,6 +3,7 @@
  * keyed by ID would hash the ID again and read every other ID in its bucket, at one CPU cache miss
  * each. Here, looking up an absent key reads one cache line and does not need the ID.
  */
+
 import { OffsetIndex } from '../../base/offset-index.ts';
 
 /** Identifies a top-level key. `RecordKey` satisfies this interface. */
@@ -10,6 +11,9 @@ export interface HashedKey {
   readonly id: string;
   readonly hash32: number;
 }
+
+/** Scratch space for `candidatesFor`, which ignores any further hashes. */
+const positions = new Uint32Array(256);
 
 export class KeyTable<T extends HashedKey> {
   /** Maps hashes to positions in `#entries`, which has no gaps. */
@@ -31,6 +35,15 @@ export class KeyTable<T extends HashedKey> {
       this.#lastEntry = cell < 0 ? undefined : this.#entries[this.#index.offsetAt(cell)];
     }
     return this.#lastEntry;
+  }
+
+  /** Returns an entry for each hash that has one, without comparing keys or reading the entries. */
+  candidatesFor(hashes: Uint32Array): readonly T[] {
+    const count = Math.min(hashes.length, positions.length);
+    const found = new Array<T>(this.#index.firstOffsets(hashes, count, positions));
+    for (let at = 0; at < found.length; at += 1)
+      found[at] = this.#entries[positions[at] as number] as T;
+    return found;
   }
 
   /** Adds an entry whose key is not in the table. */

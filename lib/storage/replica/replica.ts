@@ -180,6 +180,7 @@ export class Replica {
   /** Loads the cached records with these `hash32` values into the CPU cache. */
   prefetch(hashes: Uint32Array): void {
     this.rows.prefetch(hashes);
+    this.elements.collections.warm(hashes);
   }
 
   /** Like `prefetch`, but takes objects with record keys. */
@@ -187,6 +188,7 @@ export class Replica {
     const hashes = new Uint32Array(items.length);
     for (let at = 0; at < items.length; at += 1) hashes[at] = items[at]?.recordKey.memoryHash ?? 0;
     this.rows.prefetch(hashes);
+    this.elements.collections.warm(hashes);
   }
 
   /**

@@ -6,10 +6,12 @@
  * The budget may be exceeded by the collections that a command has pinned, by the one that was just
  * added, and by a single oversized collection, which would otherwise be reloaded for every command.
  */
+
 import { LinkedMap } from '../../../base/linked-map.ts';
+import { consumePrefetched } from '../../../base/prefetch.ts';
 import { type HashedKey, KeyTable } from '../../records/key-table.ts';
 import type { RecordKey } from '../../records/record-key.ts';
-import type { Collection } from './collection.ts';
+import { Collection } from './collection.ts';
 
 export interface CachedCollection extends HashedKey {
   collection: Collection;
@@ -61,6 +63,17 @@ export class CollectionCache {
 
   get(key: HashedKey): CachedCollection | undefined {
     return this.#table.get(key);
+  }
+
+  /** Loads the collections with these key hashes into the CPU cache (base/prefetch.ts). */
+  warm(hashes: Uint32Array): void {
+    if (this.count === 0) return;
+    const entries = this.#table.candidatesFor(hashes);
+    const collections = entries.map(({ collection }) => collection);
+    let sum = 0;
+    for (const { id } of entries) sum += id.length;
+    consumePrefetched(sum);
+    Collection.prefetch(collections);
   }
 
   /** Adds or replaces a key's collection, evicting others if necessary. */

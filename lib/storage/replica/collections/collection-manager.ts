@@ -2,6 +2,7 @@
  * Loads collections into memory on first use. A cached collection tracks every write to its
  * elements, committed or not and from any source, until it is evicted (collection-cache.ts).
  */
+
 import { ownedCopy } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
 import { LinkedMap } from '../../../base/linked-map.ts';
@@ -191,6 +192,11 @@ export class CollectionManager {
   #costInRows(meta: RecordKey): number {
     const bytes = this.#abandoned.get(meta.id) ?? this.#cache.get(meta)?.bytes ?? 0;
     return Math.max(this.countOf(meta), Math.floor(bytes / rowCostBytes));
+  }
+
+  /** See `CollectionCache.warm`. */
+  warm(hashes: Uint32Array): void {
+    this.#cache.warm(hashes);
   }
 
   /** See `CollectionCache.shrinkPinned`. */

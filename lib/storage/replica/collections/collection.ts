@@ -8,6 +8,7 @@
 
 import { assert } from '../../../base/assert.ts';
 import { readLatin1 } from '../../../base/bytes.ts';
+import { consumePrefetched } from '../../../base/prefetch.ts';
 import type { Timestamp } from '../../../model/causal/hybrid-clock.ts';
 import { siblingKind } from '../../../model/causal/record.ts';
 import {
@@ -15,11 +16,11 @@ import {
   newWinnerView,
   peekWinner,
 } from '../../../model/causal/record-codec.ts';
+import type { Dot } from '../../../model/causal/version-vector.ts';
 import {
   type Actor,
   compareVersions,
   coversDot,
-  type Dot,
   emptyVersionVector,
   joinVectors,
   type VersionVector,
@@ -125,6 +126,16 @@ export class Collection {
     const { seen } = this;
     this.seen = seen;
     return seen;
+  }
+
+  /** Loads what every command reads into the CPU cache, with one loop per level of indirection. */
+  static prefetch(collections: readonly Collection[]): void {
+    let sum = 0;
+    for (const one of collections) sum += one.#latestActor + one.#latestTimestamp;
+    for (const one of collections) sum += one.#kinds?.kind ?? 0;
+    for (const one of collections) sum += one.#kinds?.elements.hasIndex('name') ? 1 : 0;
+    for (const one of collections) sum += one.#kinds?.elements.size ?? 0;
+    consumePrefetched(sum);
   }
 
   /** Joins `vv` into `seen`. */
