@@ -73,7 +73,8 @@ export class KeyRequest extends WriteRequest<UpdateResult> {
   }
 
   get editsString(): boolean {
-    return this.access === 'modify';
+    const { write } = this;
+    return write.op === 'update' && write.update.kind !== 'set' && write.update.kind !== 'delete';
   }
 
   get valueBytes(): number {
