@@ -103,8 +103,10 @@ export function timeoutMultiplier({ kind, together }: Operation, tracks: boolean
   switch (kind) {
     // With context tracking, keys are handled one at a time and deletes take the slot lock.
     case 'mget':
-    case 'mset':
       return tracks ? 2 : 1;
+    // An MSET that times out as a transaction is repeated key by key.
+    case 'mset':
+      return 2;
     case 'del':
     case 'getdel':
       return tracks ? timeoutsPerTransaction : 1;

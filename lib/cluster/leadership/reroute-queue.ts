@@ -25,6 +25,8 @@ export interface RerouteQueueDeps {
   expectsCoordinator(slot: number): boolean;
   /** True while this node is acquiring leadership or stepping down, which may change routing. */
   isChanging(): boolean;
+  /** True while this node steps down after a process pause. Peers may reject its requests until then. */
+  isResuming(): boolean;
   /** The value of `request-timeout-ms`. */
   timeoutMs(): number;
 }
@@ -36,6 +38,8 @@ export interface RerouteTicket {
   readonly slots: readonly number[];
   /** The start of the request's timeout, on the monotonic clock. */
   readonly sinceMs: number;
+  /** True if the request never runs without a lease, so it need not await this node's transitions. */
+  readonly alwaysLeases?: boolean;
 }
 
 interface Waiter {
@@ -59,7 +63,7 @@ export class RerouteQueue {
   }
 
   /** True if the request may be sent now without overtaking earlier requests on its slots. */
-  canSend({ sequence, slots }: RerouteTicket): boolean {
+  canSend({ alwaysLeases, sequence, slots }: RerouteTicket): boolean {
     for (const slot of slots) {
       if (this.#earliest.size > 0 && (this.#earliest.get(slot) ?? sequence) < sequence)
         return false;
@@ -71,7 +75,7 @@ export class RerouteQueue {
     }
     // Checked last, because looking up a coordinator may detect a process pause and trigger a
     // step-down.
-    return !this.#deps.isChanging();
+    return !(alwaysLeases === true ? this.#deps.isResuming() : this.#deps.isChanging());
   }
 
   /** Counts a request that is sent in this tick as in flight until `end`. */

@@ -51,6 +51,11 @@ export class TransactionRequest<T = unknown> extends WriteRequest<T> {
     return this.options.isReadOnly === true;
   }
 
+  /** See `RerouteTicket`. */
+  get alwaysLeases(): boolean {
+    return true;
+  }
+
   get isForwardable(): boolean {
     return this.options.remote !== undefined;
   }

@@ -293,6 +293,7 @@ function assembleComponents(deps: RingComponentsDeps, created: CreatedComponents
       layout: () => ring.oldest,
       expectsCoordinator: (slot) => expectsCoordinator(created, slot),
       isChanging: () => created.leadership.isChanging,
+      isResuming: () => created.leadership.isResuming,
       timeoutMs: () => settings().timeoutMs,
     }),
     unreplicated: new UnreplicatedTransactions(),

@@ -15,6 +15,7 @@ function createHarness() {
     layout: () => ring.layout,
     expectsCoordinator: () => ring.isFilledSoon,
     isChanging: () => own.isChanging,
+    isResuming: () => false,
     timeoutMs: () => timeoutMs,
   });
   const released: unknown[] = [];

@@ -289,6 +289,7 @@ export class ReplicationTestNode {
         layout: () => this.deps.ring.oldest,
         expectsCoordinator: () => false,
         isChanging: () => this.deps.leadership.isChanging,
+        isResuming: () => false,
         timeoutMs: () => 500,
       }),
       hedge: new TimeoutQueue(system, () => 80),
