@@ -39,6 +39,7 @@ import {
   encodeIntroduction,
   encodeJoinRequest,
   encodeRingOffer,
+  type JoinRequest,
 } from '../../lib/cluster/membership/introduction.ts';
 import {
   decodeRingTable,
@@ -187,7 +188,7 @@ export const memberTargets: readonly FuzzTarget[] = [
     read: decodeRingOffer,
     errors: [CodecError, IdentityError],
   }),
-  codecTarget('join', {
+  codecTarget<JoinRequest>('join', {
     values: [true, false].map((supportsCollections) => ({
       ...{
         id: memberId(1),

@@ -112,8 +112,16 @@ export class JoinAdmission {
     return emptyBytes;
   }
 
-  #validateRequest({ id, settings, given }: JoinRequest): void {
-    const { topology } = this.#deps;
+  #validateRequest({ id, settings, given, refusesProtocol1 }: JoinRequest): void {
+    const { status, topology, transport } = this.#deps;
+    const isOutdated = (member: PeerId): boolean =>
+      transport.protocolOf(member) === 1 && status(member) !== 'down';
+    if (refusesProtocol1 && topology.newest.members.some(isOutdated)) {
+      throw new RedisError(
+        'ERR a member runs release 52c81810: upgrade every member to 0.2.0 before adding a node ' +
+          'of a later version',
+      );
+    }
     if (topology.isRemoved(id)) {
       throw new RedisError(
         'ERR this node was removed from its ring: restart it with an empty data directory',
