@@ -5,6 +5,3 @@
 
 /** The threshold as a number of elements, records or reply items. */
 export const heartbeatMinItems = 1000;
-
-/** Size of a message that may contain `heartbeatMinItems` items. */
-export const minHeartbeatBytes: number = 100 * heartbeatMinItems;

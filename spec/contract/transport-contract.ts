@@ -1,4 +1,5 @@
 /** Contract tests that `Transport` must pass with every `Sockets` implementation. */
+
 import { expect } from 'chai';
 import { emptyBytes } from '../../lib/base/bytes.ts';
 import { RedisError, StoreError } from '../../lib/base/errors.ts';
@@ -14,6 +15,7 @@ import {
   FrameWriter,
   type PeerMessage,
 } from '../../lib/cluster/transport/peer-frames.ts';
+import { advertiseProtocol, maxPeerProtocol } from '../../lib/cluster/transport/peer-protocol.ts';
 import {
   PeerTransport,
   type PeerTransportOptions,
@@ -148,7 +150,7 @@ async function listenAsFakePeer(machine: Machine, bytes: Buffer): Promise<Listen
       nodeId,
       clusterName: 'ring',
       secret,
-      nonce: random.bytes(16),
+      nonce: advertiseProtocol(random.bytes(16), maxPeerProtocol),
       minProtocol: 1,
       hashes,
     };
@@ -167,15 +169,17 @@ async function listenAsFakePeer(machine: Machine, bytes: Buffer): Promise<Listen
 
 /** A fake peer that completes a valid handshake and then sends arbitrary frames. */
 class FakePeer {
+  readonly id: string;
   readonly ready = new Deferred<Socket>();
   readonly closed = new Deferred<string>();
   readonly #reader = new FrameReader(mega);
   readonly #replyHandlers: ((frame: PeerMessage) => void)[] = [];
 
-  constructor(from: Machine, to: Node) {
+  constructor(from: Machine, to: Node, protocol = maxPeerProtocol) {
     const { random, hashes } = from.system;
     const nodeId = random.bytes(20);
-    const nonce = random.bytes(16);
+    this.id = nodeId.toString('hex');
+    const nonce = advertiseProtocol(random.bytes(16), protocol);
     const party = { nodeId, clusterName: 'ring', secret, nonce, minProtocol: 1, hashes };
     const handshake = new DiallerHandshake(party);
     const socket = from.sockets.connect(to.address, {
@@ -323,10 +327,6 @@ export function transportContract(name: string, make: () => Promise<TransportHar
 
     it('sends the messages of one tick in one frame', async () => {
       const [a, b] = await pair();
-      expect([a.transport.protocolOf(b.peerId), b.transport.protocolOf(a.peerId)]).to.deep.equal([
-        2, 2,
-      ]);
-      expect(a.transport.protocolOf('unknown')).to.equal(undefined);
       const { frames, messages } = a.transport.sent;
       const replies = ['x', 'y', 'z'].map((text) =>
         a.transport.call(b.peerId, 1, Buffer.from(text), 5000).then(String),
@@ -335,20 +335,15 @@ export function transportContract(name: string, make: () => Promise<TransportHar
       expect(await harness.run(Promise.all(replies))).to.deep.equal(['x', 'y', 'z']);
     });
 
-    it('sends one message per frame to a protocol 1 peer', async () => {
-      const b = await start(1);
-      const protocols: unknown[] = [];
-      const reply = new Deferred<Buffer>();
-      b.transport.handle(2, ({ from }) => {
-        if (protocols.push(b.transport.protocolOf(from)) === 2) reply.resolve(emptyBytes);
-        return reply;
-      });
-      const peer = new FakePeer(harness.machine(0), b);
-      const token = Math.floor(b.machine.system.clock.monotonicMs());
-      await harness.run(Promise.all([peer.request(2, token), peer.request(2, token)]));
-      expect(protocols).to.deep.equal([1, 1]);
-      expect(b.transport.sent.frames).to.equal(b.transport.sent.messages);
-      await harness.run(peer.end());
+    it('refuses a protocol 1 peer, and reports it only if it is authenticated', async () => {
+      const reported: unknown[] = [];
+      for (const to of [await start(1), await start(2, { secret: 'another' })]) {
+        to.transport.onOutdated((peer, dialled) => reported.push([to.peerId, peer, dialled]));
+        const peer = new FakePeer(harness.machine(0), to, 1);
+        await harness.run(peer.closed);
+        const expected = to === nodes[0] ? [[to.peerId, peer.id, undefined]] : [];
+        expect(reported.splice(0)).to.deep.equal(expected);
+      }
     });
 
     it('preserves request order on a link for a burst of mixed sizes', async () => {

@@ -189,16 +189,15 @@ export const memberTargets: readonly FuzzTarget[] = [
     errors: [CodecError, IdentityError],
   }),
   codecTarget<JoinRequest>('join', {
-    values: [true, false].map((supportsCollections) => ({
-      ...{
+    values: [
+      {
         id: memberId(1),
         info: sampleMemberInfo,
         settings,
         given: ['databases'],
         replace: 'a node',
       },
-      supportsCollections,
-    })),
+    ],
     write: encodeJoinRequest,
     read: decodeJoinRequest,
   }),

@@ -5,7 +5,6 @@
 
 import { clientTargets } from './client-targets.ts';
 import { diskTargets } from './disk-targets.ts';
-import { legacyTargets } from './legacy-targets.ts';
 import { memberTargets } from './member-targets.ts';
 import { peerTargets } from './peer-targets.ts';
 import { pipelineTargets } from './pipeline-targets.ts';
@@ -15,7 +14,6 @@ export const targets: readonly FuzzTarget[] = [
   ...clientTargets,
   ...peerTargets,
   ...pipelineTargets,
-  ...legacyTargets,
   ...memberTargets,
   ...diskTargets,
 ];

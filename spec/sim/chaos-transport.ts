@@ -9,6 +9,7 @@ import { Deferred, noop, runWithCallbacks } from '../../lib/base/maybe-promise.t
 import type { Timers } from '../../lib/base/runtime/interfaces.ts';
 import { membershipKinds } from '../../lib/cluster/membership/peer-kinds.ts';
 import {
+  type OutdatedPeerListener,
   type PartListener,
   type PeerAddress,
   PeerError,
@@ -138,8 +139,8 @@ export class ChaosTransport implements Transport {
     return this.#inner.isConnected(peer);
   }
 
-  protocolOf(peer: PeerId): number | undefined {
-    return this.#inner.protocolOf(peer);
+  onOutdated(listener: OutdatedPeerListener): void {
+    this.#inner.onOutdated(listener);
   }
 
   redial(peer: PeerId): void {

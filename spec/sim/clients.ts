@@ -395,10 +395,7 @@ export class SimClients implements IssuedOperations, OperationHistory {
         const [next, keys] = reply as [string, string[]];
         const all = [...found, ...keys];
         if (next === '0') return this.#onReply(running, all);
-        // A node that has just learned of new members may assume that they run an older release,
-        // whose cursors use a different unit.
-        const isSameUnit = isCursorOfSteps(next) === isCursorOfSteps(cursor);
-        if (isSameUnit && BigInt(next) <= BigInt(cursor))
+        if (BigInt(next) <= BigInt(cursor))
           reportViolation('scan', `#${id}: the cursor did not advance, from ${cursor} to ${next}`);
         else this.#scan(running, this.#nextNode(node), next, all);
       });
@@ -510,8 +507,4 @@ function holdsSlots({ operation, tracks }: TrackedOperation): boolean {
 function deletesWithHiddenContext({ operation, tracks }: TrackedOperation): boolean {
   const { kind } = operation;
   return kind === 'rename' || (tracks && (kind === 'del' || kind === 'getdel'));
-}
-
-function isCursorOfSteps(cursor: string): boolean {
-  return BigInt(cursor) < 2n ** 31n;
 }

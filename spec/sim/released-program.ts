@@ -1,4 +1,4 @@
-/** Runs release 52c81810 on a simulated machine, for tests of mixed-version rings. */
+/** Runs the previous release on a simulated machine, for tests of mixed-version rings. */
 
 import { Deferred } from '../../lib/base/maybe-promise.ts';
 import type { Dispatch } from '../../lib/commands/core/dispatch.ts';
@@ -9,12 +9,12 @@ import type { NodeRelease } from './sim-machine.ts';
 
 const maxFrameBytes = 64 * 1024 * 1024;
 const files = [
-  'lib/node/node.ts',
-  'lib/config/config.ts',
-  'lib/transport/peer-transport.ts',
-  'lib/commands/session.ts',
-  'lib/protocol/reply-codec.ts',
-  'spec/support/fake-ports.ts',
+  'lib/server/node/node.ts',
+  'lib/server/config/config.ts',
+  'lib/cluster/transport/peer-transport.ts',
+  'lib/commands/session/session.ts',
+  'lib/redis/resp/reply-codec.ts',
+  'spec/support/fake-node.ts',
 ] as const;
 
 /** Returns undefined if the git history of this checkout does not include the release. */
@@ -22,25 +22,22 @@ export async function loadReleasedNode(): Promise<NodeRelease | undefined> {
   const entry = buildReleaseModule(previousRelease, files);
   if (entry === undefined) return undefined;
   const release = await import(entry);
-  const { createNode, Config, PeerTransport, Session, encodeReply, processPorts } = release;
+  const { createNode, Config, PeerTransport, Session, encodeReply, createProcessDeps } = release;
   // Convert replies through the peer encoding, which both versions share.
   const translate = (reply: unknown): Reply => decodeReply(Buffer.from(encodeReply(reply)));
   return {
     async create(directives, { system, storage, sockets }) {
-      // The release knows these methods by other names.
-      Object.assign(system.clock, { processorMs: () => system.clock.cpuMs() });
-      Object.assign(storage, { remainsBytes: () => storage.orphanedBytes() });
-      Object.assign(storage.files, { pieces: storage.files.readChunks });
       const config = new Config();
-      for (const [name, value] of Object.entries(directives)) config.give(name, value.split(' '));
+      for (const [name, value] of Object.entries(directives))
+        config.applyDirective(name, value.split(' '));
       const transport = new PeerTransport(sockets, system, {
         clusterName: directives['cluster-name'],
         secret: directives['peer-secret'],
         binds: [directives['node-name']],
         port: Number(directives['peer-port']),
-        frameBytesMax: maxFrameBytes,
+        maxFrameBytes,
       });
-      const node = await createNode(config, { system, storage, transport, ...processPorts() });
+      const node = await createNode(config, { system, storage, transport, ...createProcessDeps() });
       const execute: Dispatch['execute'] = (session, args) => {
         const reply = node.dispatch.execute(session, args);
         if (typeof reply?.then !== 'function') return translate(reply);

@@ -10,12 +10,16 @@ import { delimiter, join } from 'node:path';
 import { root } from './root.ts';
 
 export const oldestRelease = '5394cea';
-export const previousRelease = '52c81810';
+/** The last release that uses peer protocol 1. */
+export const protocol1Release = '52c81810';
+/** Version 0.2.0. */
+export const previousRelease = '28f47924';
 const tools = join(root, 'node_modules', '.bin');
 const program = join('dist', 'main.js');
 
 /**
  * Returns the path of the release's entry script, or undefined if this checkout lacks the commit.
+ * If `CI` is set, a missing commit is an error.
  */
 export function buildRelease(commit: string): string | undefined {
   const isBundled = commit !== oldestRelease;
@@ -51,7 +55,9 @@ function buildOnce(
   const building = `${home}.${process.pid}`;
   try {
     git('cat-file', '-e', `${commit}^{commit}`);
-  } catch {
+  } catch (cause) {
+    const { CI: isCi } = process.env;
+    if (isCi) throw new Error(`the git history does not include release ${commit}`, { cause });
     return undefined;
   }
   mkdirSync(building, { recursive: true });

@@ -1,10 +1,10 @@
-/** A ring is upgraded from the previous release, one node at a time. The tests run in order. */
+/** A ring is upgraded from earlier releases, one node at a time. The tests run in order. */
 
 import { randomInt } from 'node:crypto';
 import { expect } from 'chai';
 import type { Redis } from 'ioredis';
 import { RawClient } from '../support/raw-client.ts';
-import { buildRelease, previousRelease } from '../support/released-build.ts';
+import { buildRelease, previousRelease, protocol1Release } from '../support/released-build.ts';
 import { type RingNode, RingProcess, until } from '../support/ring-process.ts';
 import { type SendCommands, UpgradeLoad } from '../support/upgrade-load.ts';
 
@@ -27,11 +27,6 @@ function run({ client }: RingNode, line: string): Promise<unknown> {
   return client.call(command, args);
 }
 
-/** The commits between which a ring can be upgraded node by node. `to` defaults to this build. */
-const hops: readonly { readonly from: string; readonly to?: string }[] = [
-  { from: previousRelease },
-];
-
 /** A busy test machine must not make a node seem to have failed. */
 const patient = ['--peer-silence-ms', '10000', '--request-timeout-ms', '20000'];
 const stepsPerPhase = 200;
@@ -47,58 +42,63 @@ function sendTo(client: Redis): SendCommands {
     );
 }
 
-for (const { from, to } of hops) {
-  describe(`a rolling upgrade under load from ${from} to ${to ?? 'this build'}`, () => {
-    const clients: Redis[] = [];
-    let ring: RingProcess;
-    let load: UpgradeLoad;
+describe(`a rolling upgrade under load from ${protocol1Release} through 0.2.0 to this build`, () => {
+  const clients: Redis[] = [];
+  let ring: RingProcess;
+  let load: UpgradeLoad;
+  let programs: (string | undefined)[];
 
-    function connect(index: number): SendCommands {
-      const client = ring.node(index).connect();
-      clients.push(client);
-      return sendTo(client);
+  function connect(index: number): SendCommands {
+    const client = ring.node(index).connect();
+    clients.push(client);
+    return sendTo(client);
+  }
+
+  function waitForWrites(): Promise<void> {
+    const target = load.acknowledged + stepsPerPhase;
+    return until('clients have written', async () => load.acknowledged >= target);
+  }
+
+  /** Restarts each node in turn with `program`, which defaults to this build. */
+  async function upgradeTo(program: string | undefined): Promise<void> {
+    for (const [index, node] of ring.nodes.entries()) {
+      await load.stop(index);
+      await node.kill('SIGTERM');
+      await waitForWrites();
+      programs[index] = program;
+      await ring.restart(index);
+      load.start(index);
+      await ring.waitUntilAllUp();
+      await ring.waitForHintDelivery();
+      await waitForWrites();
     }
+    for (const node of ring.nodes) expect(await node.info('members_outdated')).to.equal('0');
+  }
 
-    function waitForWrites(): Promise<void> {
-      const target = load.acknowledged + stepsPerPhase;
-      return until('clients have written', async () => load.acknowledged >= target);
-    }
-
-    afterEach(async () => {
-      for (const index of ring?.nodes.keys() ?? []) void load?.stop(index);
-      for (const client of clients.splice(0)) client.disconnect();
-      await ring?.remove();
-    });
-
-    for (const nodes of [3, 5]) {
-      it(`loses no write and returns no error on ${nodes} nodes`, async function () {
-        const source = buildRelease(from);
-        const target = to && buildRelease(to);
-        if (source === undefined || (to !== undefined && target === undefined)) this.skip();
-        let upgraded = 0;
-        const program = (index: number) => (index < upgraded ? target : source);
-        ring = await RingProcess.start({ nodes, directives: patient, program });
-        await ring.waitUntilStable();
-        load = new UpgradeLoad(connect, (limit) => randomInt(limit));
-        for (const index of ring.nodes.keys()) load.start(index);
-        await waitForWrites();
-        for (const [index, node] of ring.nodes.entries()) {
-          await load.stop(index);
-          await node.kill('SIGTERM');
-          await waitForWrites();
-          upgraded += 1;
-          await ring.restart(index);
-          load.start(index);
-          await ring.waitUntilAllUp();
-          await ring.waitForHintDelivery();
-          await waitForWrites();
-        }
-        expect(await load.findProblems(0)).to.deep.equal([]);
-        for (const node of ring.nodes) expect(await node.info('members_outdated')).to.equal('0');
-      }).timeout(600_000);
-    }
+  afterEach(async () => {
+    for (const index of ring?.nodes.keys() ?? []) void load?.stop(index);
+    for (const client of clients.splice(0)) client.disconnect();
+    await ring?.remove();
   });
-}
+
+  for (const nodes of [3, 5]) {
+    it(`loses no write and returns no error on ${nodes} nodes`, async function () {
+      const source = buildRelease(protocol1Release);
+      const bridge = buildRelease(previousRelease);
+      if (source === undefined || bridge === undefined) this.skip();
+      programs = new Array(nodes).fill(source);
+      const program = (index: number) => programs[index];
+      ring = await RingProcess.start({ nodes, directives: patient, program });
+      await ring.waitUntilStable();
+      load = new UpgradeLoad(connect, (limit) => randomInt(limit));
+      for (const index of ring.nodes.keys()) load.start(index);
+      await waitForWrites();
+      await upgradeTo(bridge);
+      await upgradeTo(undefined);
+      expect(await load.findProblems(0)).to.deep.equal([]);
+    }).timeout(600_000);
+  }
+});
 
 describe('a rolling upgrade from the previous release', () => {
   let ring: RingProcess;
@@ -141,7 +141,6 @@ describe('a rolling upgrade from the previous release', () => {
 
   for (const count of [1, 2, 3]) {
     describe(`with ${count} of 3 nodes upgraded`, () => {
-      const isMixed = count < 3;
       let client: RawClient | undefined;
 
       before(async () => {
@@ -175,9 +174,9 @@ describe('a rolling upgrade from the previous release', () => {
         }
       });
 
-      it(`tracks ${isMixed ? 'declared' : 'undeclared'} keys of a forwarded script`, async () => {
+      it('tracks undeclared keys of a forwarded script', async () => {
         const declared = `${tags.get('n3')}declared`;
-        const key = isMixed ? declared : `${tags.get('n3')}undeclared`;
+        const key = `${tags.get('n3')}undeclared`;
         await ring.node(2).client.set(key, 'cached');
         const reader = await RawClient.connect(ring.node(0).port, { undecoded: true });
         client = reader;
@@ -190,19 +189,18 @@ describe('a rolling upgrade from the previous release', () => {
         await receive(`invalidate\r\n*1\r\n$${key.length}\r\n${key}\r\n`);
       });
 
-      it(`${isMixed ? 'refuses' : 'restricts'} a forwarded script under a db= rule`, async () => {
+      it('restricts a forwarded script under a db= rule', async () => {
         const key = `${tags.get('n3')}guarded`;
         await run(ring.node(0), 'ACL SETUSER tenant reset on >secret ~* +@all db=0');
         client = await RawClient.connect(ring.node(0).port);
         expect(await client.command('AUTH', 'tenant', 'secret')).to.equal('OK');
         expect(await client.command('SET', key, 0)).to.equal('OK');
         const script = "redis.call('SELECT', ARGV[1]) return redis.call('INCR', KEYS[1])";
-        const refusal = /db= rule has to wait until all members/;
         const allowed = await client.command('EVAL', script, 1, key, 0);
-        expect(String(allowed)).to.match(isMixed ? refusal : /^1$/);
+        expect(String(allowed)).to.match(/^1$/);
         const denied = await client.command('EVAL', script, 1, key, 1);
-        expect(String(denied)).to.match(isMixed ? refusal : /ERR The user .*database/);
-        expect(await client.command('GET', key)).to.equal(isMixed ? '0' : '1');
+        expect(String(denied)).to.match(/ERR The user .*database/);
+        expect(await client.command('GET', key)).to.equal('1');
       });
     });
   }

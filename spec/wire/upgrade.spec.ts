@@ -1,82 +1,158 @@
-/** Tests upgrades from release 5394cea, which cannot share a ring with this build. */
+/** Tests upgrades from the releases that cannot share a ring with this build. */
 
 import { expect } from 'chai';
-import { buildRelease, oldestRelease } from '../support/released-build.ts';
-import { RingProcess, until } from '../support/ring-process.ts';
+import {
+  buildRelease,
+  oldestRelease,
+  previousRelease,
+  protocol1Release,
+} from '../support/released-build.ts';
+import { type RingNode, RingProcess, until } from '../support/ring-process.ts';
 
-const steps = /runs release 5394cea.*upgrade every member to 52c81810 first and then to 0\.2\.0/;
+const steps = `(5394cea -> 52c81810 -> 0.2.0, commit ${previousRelease} -> this version), or stop`;
+const directives = ['--request-timeout-ms', '5000'];
 
-describe('a ring running release 5394cea', () => {
-  let released: string | undefined;
-  let ring: RingProcess | undefined;
+async function expectRefusal(node: RingNode, reason: RegExp): Promise<void> {
+  await until(`${node.name} exits`, async () => node.child.process.exitCode !== null);
+  await until('the reason is printed', async () => reason.test(node.child.stderr));
+  expect(node.child.process.exitCode).to.equal(1);
+  expect(node.log).not.to.include('ready to accept connections');
+}
 
-  before(function () {
-    released = buildRelease(oldestRelease);
-    if (released === undefined) {
-      console.log(
-        '      skipped: the git history of this checkout does not include release 5394cea',
-      );
-      this.skip();
-    }
-  });
+/** Starts a member that will lack a quorum, and may therefore fail the usual readiness check. */
+function startIsolated(node: RingNode): Promise<void> {
+  node.spawn([]);
+  return until(`${node.name} has started`, async () => node.log.includes('ready to accept'));
+}
 
-  afterEach(() => ring?.remove());
+for (const release of [oldestRelease, protocol1Release]) {
+  describe(`a ring running release ${release}`, () => {
+    let released: string | undefined;
+    let ring: RingProcess | undefined;
+    let other: RingProcess | undefined;
 
-  it('is refused by an upgraded member, but can be upgraded while it is stopped', async () => {
-    let program = released;
-    const directives = ['--request-timeout-ms', '5000'];
-    ring = await RingProcess.start({ nodes: 2, directives, program: () => program });
-    const node = ring.node(0);
-    await node.client.set('key', 'value');
+    before(function () {
+      released = buildRelease(release);
+      if (released === undefined) this.skip();
+    });
 
-    await node.kill('SIGTERM');
-    program = undefined;
-    expect(await ring.restart(0).catch(String)).to.match(steps);
-    expect(node.child.process.exitCode).to.equal(1);
+    afterEach(async () => {
+      await ring?.remove();
+      await other?.remove();
+      other = undefined;
+    });
 
-    program = released;
-    await ring.restart(0);
-    await ring.waitUntilAllUp();
-    expect(await node.local('key')).to.deep.equal(['value']);
+    it('is refused by an upgraded member, but can be upgraded while it is stopped', async () => {
+      let program = released;
+      ring = await RingProcess.start({ nodes: 2, directives, program: () => program });
+      const node = ring.node(0);
+      const hasCollections = release !== oldestRelease;
+      await node.client.set('key', 'value');
+      if (hasCollections) await node.client.sadd('cart', 'milk');
 
-    await ring.killAll('SIGTERM');
-    program = undefined;
-    await ring.restartAllWithoutSeeds();
-    expect(await node.client.get('key')).to.equal('value');
-    expect(await node.client.sadd('cart', 'milk')).to.equal(1);
-  });
+      await node.kill('SIGKILL');
+      program = undefined;
+      node.spawn([]);
+      await expectRefusal(node, /member n2 runs a release older than 0.2.0/);
+      expect(node.child.stderr).to.include(steps);
 
-  it('cannot be restored member by member, or add a node to an upgraded ring', async () => {
-    let program: string | undefined;
-    ring = await RingProcess.start({ nodes: 2, program: () => program });
-    const node = ring.node(0);
-    program = released;
-    const joining = await ring.add();
-    await until('the join is refused', async () => joining.log.includes('5394cea cannot join'));
-    await ring.drop(joining);
+      // Without its peer, the node cannot repair anything that its directory has lost.
+      await ring.node(1).kill('SIGTERM');
+      program = released;
+      await ring.restart(0, '--quorum', '3', '1', '1');
+      expect(await node.local('key')).to.deep.equal(['value']);
+      if (hasCollections) expect(await node.client.smembers('cart')).to.deep.equal(['milk']);
+      await ring.restart(1);
+      await ring.waitUntilAllUp();
 
-    await ring.node(1).kill('SIGTERM');
-    await ring.restart(1);
-    await until('the member is refused', async () => steps.test(node.log));
-    expect(await node.info('members_up')).to.equal('1');
-    expect(await ring.node(1).info('members_up')).to.equal('1');
-  });
+      await ring.killAll('SIGTERM');
+      program = undefined;
+      await ring.restartAllWithoutSeeds();
+      expect(await node.client.get('key')).to.equal('value');
+      expect(await node.client.sadd('cart', 'milk')).to.equal(hasCollections ? 0 : 1);
+    });
 
-  it('can be upgraded, downgraded and upgraded again while it holds only strings', async () => {
-    let program = released;
-    ring = await RingProcess.start({ nodes: 1, program: () => program });
-    const node = ring.node(0);
-    for (const [count, next] of [undefined, released, undefined].entries()) {
-      await node.client.mset({ [`key${count}`]: 'text', gone: '1' });
-      await node.client.pipeline().incr('count').expire('key0', 1000).del('gone').exec();
+    it('is refused as a seed, and the directory can still join with that release', async () => {
+      let program = released;
+      ring = await RingProcess.start({ nodes: 1, program: () => program });
+      program = undefined;
+      const joining = await ring.add();
+      await expectRefusal(joining, /the seed at \S+ runs a release older than 0.2.0/);
+      expect(joining.child.stderr).to.include(steps);
+      program = released;
+      await ring.restart(1);
+      await ring.waitUntilAllUp();
+    });
+
+    it('is refused by DYN.RING JOIN, and does not stop a node of another ring', async () => {
+      ring = await RingProcess.start({ nodes: 1, program: () => released });
+      other = await RingProcess.start({ nodes: 1 });
+      const node = other.node(0);
+      const { host, peerPort } = ring.node(0);
+      const reply = await node.client.call('DYN.RING', 'JOIN', host, peerPort).catch(String);
+      expect(reply).to.include(steps);
+      expect(await node.client.set('key', 'value')).to.equal('OK');
       await node.kill('SIGTERM');
-      program = next;
+      await other.restart(0, '--seeds', ring.seeds);
+      await until('the seed is refused', async () => node.log.includes(steps));
+      expect(await node.client.get('key')).to.equal('value');
+    });
+
+    it('does not stop a node that is waiting for other seeds', async () => {
+      let program: string | undefined;
+      ring = await RingProcess.start({ nodes: 1, program: () => program });
+      await ring.node(0).kill('SIGTERM');
+      const waiting = await ring.add();
+      program = released;
+      const stray = await ring.add();
+      await until('the stray node is refused', async () => waiting.log.includes(steps));
+      await ring.drop(stray);
+      program = undefined;
       await ring.restart(0);
       await ring.waitUntilAllUp();
-      expect(await node.client.get('count')).to.equal(`${count + 1}`);
-      expect(await node.client.get(`key${count}`)).to.equal('text');
-      expect(await node.client.dbsize()).to.equal(count + 2);
-      expect(await node.client.ttl('key0')).to.be.above(0);
-    }
+    });
+
+    it('counts as down in an upgraded ring, until a majority is rolled back', async () => {
+      const programs: (string | undefined)[] = [];
+      ring = await RingProcess.start({ nodes: 3, directives, program: (index) => programs[index] });
+      const node = ring.node(0);
+      await ring.node(2).kill('SIGTERM');
+      programs[2] = released;
+      await startIsolated(ring.node(2));
+      await until('the member is refused', async () => node.log.includes(steps));
+      expect(await node.info('members_up')).to.equal('2');
+      expect(await node.client.incr('count')).to.equal(1);
+
+      await node.kill('SIGTERM');
+      await ring.restart(0);
+      await until('the member is refused again', async () => node.log.includes(steps));
+      await until('the other member is up', async () => (await node.info('members_up')) === '2');
+      expect(await node.client.incr('count')).to.equal(2);
+
+      await node.kill('SIGTERM');
+      await ring.node(1).kill('SIGTERM');
+      programs[1] = released;
+      await startIsolated(ring.node(1));
+      node.spawn([]);
+      await expectRefusal(node, /member n[23] runs a release older than 0.2.0/);
+    });
+
+    it('can be upgraded, downgraded and upgraded again while it holds only strings', async () => {
+      let program = released;
+      ring = await RingProcess.start({ nodes: 1, program: () => program });
+      const node = ring.node(0);
+      for (const [count, next] of [undefined, released, undefined].entries()) {
+        await node.client.mset({ [`key${count}`]: 'text', gone: '1' });
+        await node.client.pipeline().incr('count').expire('key0', 1000).del('gone').exec();
+        await node.kill('SIGTERM');
+        program = next;
+        await ring.restart(0);
+        await ring.waitUntilAllUp();
+        expect(await node.client.get('count')).to.equal(`${count + 1}`);
+        expect(await node.client.get(`key${count}`)).to.equal('text');
+        expect(await node.client.dbsize()).to.equal(count + 2);
+        expect(await node.client.ttl('key0')).to.be.above(0);
+      }
+    });
   });
-});
+}

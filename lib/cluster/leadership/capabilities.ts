@@ -1,12 +1,12 @@
 /**
  * Feature negotiation for rolling upgrades. Every ping advertises the features that its sender
- * supports beyond release 5394cea. Pings from that release lack the field and so advertise none.
+ * supports.
  *
  * To add a feature that other members must understand (a message, storage format or protocol rule):
  *
  *   1. Append its name to `capabilityNames` in the commit that implements it.
- *   2. Check for it before affecting other nodes. `ring.allSupport('transactions')` is true if all members
- *      support it. Otherwise `ring.requireAll('transactions', 'EVAL')` throws a client error that names a
+ *   2. Check for it before affecting other nodes. `ring.allSupport(name)` is true if all members
+ *      support it. Otherwise `ring.requireAll(name, 'EVAL')` throws a client error that names a
  *      member that needs upgrading.
  *
  * `ring` is the `RingView`. Commands have the same two methods on `ClusterDeps.members`.
@@ -25,7 +25,10 @@ import { encodeNodeMetadata } from '../../storage/engine/node-metadata.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import { corruptRow, readMetadataRow } from '../membership/mirrored-rows.ts';
 
-/** Each name's index is its bit in a ping. Append only, up to 31 names. */
+/**
+ * Each name's index is its bit in a ping. Append only, up to 31 names. Every peer has those up to
+ * `pipeline`; they are still advertised because 0.2.0 checks them.
+ */
 const capabilityNames = [
   'leadership',
   'transactions',
@@ -49,6 +52,8 @@ const capabilityNames = [
   'repeated-values',
   // Version 0.2.0. In the stored common set, it shows that every member has reached that version.
   'pipeline',
+  // Makes `members_outdated` count the members that run 0.2.0.
+  'version-0.3',
 ] as const;
 export type Capability = (typeof capabilityNames)[number];
 

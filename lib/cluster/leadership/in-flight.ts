@@ -1,7 +1,6 @@
 /**
  * Tracks in-flight operations so that a caller can wait for all current ones, ignoring any that
- * start later. Forwarded writes are also counted by destination, so that they can be excluded to
- * avoid a deadlock between two nodes (see `leadership-yield.ts`).
+ * start later. Forwarded operations are counted separately, so that a caller can exclude them.
  */
 
 import {
@@ -11,12 +10,8 @@ import {
   runWithCallbacks,
 } from '../../base/maybe-promise.ts';
 import { type Timers, waitAtMost } from '../../base/runtime/interfaces.ts';
-import { slotCount } from '../../model/ring/slots.ts';
 
-/** Selects forwarded writes by destination member and slot. */
-type ForwardFilter = (member: number, slot: number) => boolean;
-
-/** Interval at which `settledExcept` rechecks the pending operations. */
+/** Interval at which `settledLocally` rechecks the pending operations. */
 const pollMs = 20;
 
 /** The operations that started between two calls to `settled`. */
@@ -25,25 +20,8 @@ export class OperationCohort {
   readonly drained = new Deferred<void>();
   /** True once no more operations can join this cohort. */
   isClosed = false;
-  /** Number of operations awaiting the reply to a forwarded write, by member and slot. */
-  readonly #forwards = new Map<number, number>();
-
-  /** Pass 1 when an operation forwards a write, and -1 when the reply arrives. */
-  countForward(member: number, slot: number, change: 1 | -1): void {
-    const key = member * slotCount + slot;
-    const count = (this.#forwards.get(key) ?? 0) + change;
-    if (count === 0) this.#forwards.delete(key);
-    else this.#forwards.set(key, count);
-  }
-
-  /** True if every pending operation is waiting for a forwarded write that matches the filter. */
-  hasOnlyForwards(filter: ForwardFilter): boolean {
-    let remaining = this.pending;
-    for (const [key, count] of this.#forwards) {
-      if (filter(Math.floor(key / slotCount), key % slotCount)) remaining -= count;
-    }
-    return remaining <= 0;
-  }
+  /** How many of the pending operations run on other members. */
+  forwarded = 0;
 
   end(): void {
     this.pending -= 1;
@@ -54,11 +32,6 @@ export class OperationCohort {
 export class InFlight {
   #cohort = new OperationCohort();
   readonly #earlier = new Set<OperationCohort>();
-
-  /** The cohort that an operation starting now would join. */
-  get current(): OperationCohort {
-    return this.#cohort;
-  }
 
   /**
    * Registers an operation. The caller must call `end` on the result exactly once. An operation that
@@ -78,23 +51,22 @@ export class InFlight {
     return result;
   }
 
-  /** Like `track`, for an operation that runs on another member and has no particular slot. */
+  /** Like `track`, for an operation that runs on another member. */
   trackForwarded<T>(result: Deferred<T>): MaybePromise<T> {
     const cohort = this.#cohort;
-    const end = (): void => cohort.countForward(0, 0, -1);
-    cohort.countForward(0, 0, 1);
+    const end = (): void => {
+      cohort.forwarded -= 1;
+    };
+    cohort.forwarded += 1;
     result.listen(end, end);
     return this.track(result);
   }
 
-  /**
-   * Like `settled`, but ignores operations that are waiting for a forwarded write that matches the
-   * filter.
-   */
-  async settledExcept(filter: ForwardFilter, timers: Timers): Promise<void> {
+  /** Like `settled`, but ignores forwarded operations. */
+  async settledLocally(timers: Timers): Promise<void> {
     const settled = this.settled();
     const cohorts = [...this.#earlier];
-    while (!cohorts.every((cohort) => cohort.hasOnlyForwards(filter))) {
+    while (cohorts.some(({ pending, forwarded }) => pending > forwarded)) {
       await waitAtMost(timers, pollMs, settled);
     }
   }

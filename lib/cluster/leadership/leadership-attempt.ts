@@ -1,11 +1,8 @@
 /**
  * One attempt to acquire leadership (see `leadership.ts`). The node asks every member to yield, and
- * waits for the writes that it forwarded to its own substitutes.
- *
- * Two nodes that acquire leadership at the same time can deadlock, if each queues a write that it
- * received as the other's substitute. The node with the higher ID then withdraws and retries
- * (wait-die: Rosenkrantz, Stearns and Lewis, 1978).
+ * waits for its own operations that are in flight.
  */
+
 import { Deferred, noop } from '../../base/maybe-promise.ts';
 import { sleepFor, waitAtMost } from '../../base/runtime/interfaces.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
@@ -27,12 +24,8 @@ import type { Term } from './terms.ts';
 
 /** Maximum time to wait for members that are up but do not reply. */
 const acquireTimeoutMs = 10_000;
-/** Time allowed for requests sent before a leadership change to arrive. */
-export const strayRequestMs = 100;
 
 export interface LeadershipAttemptDeps extends BroadcastDeps, LeadershipYieldDeps {
-  /** True if the member sees this node as up. */
-  isSeenBy(id: PeerId): boolean;
   /** Advances the clock so that all later writes have a higher timestamp than the given one. */
   observeTimestamp(timestamp: Timestamp): void;
 }
@@ -82,12 +75,9 @@ async function requestFromAll(
 }
 
 export class LeadershipAttempt {
-  /** True once all members have yielded and only a short final delay remains. */
-  isAlmostDone = false;
   readonly #deps: LeadershipAttemptDeps;
   readonly #yielder: LeadershipYield;
   readonly #endAtMs: number;
-  readonly #queuedSlots = new Set<number>();
   readonly #withdrawn = new Deferred<void>();
 
   /** The `unreachable` members are not asked. They learn of the new term from pings. */
@@ -101,20 +91,9 @@ export class LeadershipAttempt {
     this.#endAtMs = deps.system.clock.monotonicMs() + acquireTimeoutMs;
   }
 
-  /** Returns false if the attempt was withdrawn. */
-  async run(term: Term): Promise<boolean> {
+  /** Resolves once the members have yielded or the attempt is withdrawn. */
+  async run(term: Term): Promise<void> {
     await Promise.race([this.#waitForAllToYield(term), this.#withdrawn]);
-    return this.#withdrawn.pending;
-  }
-
-  /** Records that a forwarded write on this slot is queued until the attempt ends. */
-  recordQueued(slot: number): void {
-    this.#queuedSlots.add(slot);
-  }
-
-  /** Withdraws if this attempt may be blocking a member with a lower ID. Call it periodically. */
-  checkDeadlock(): void {
-    if (this.#yielder.mustYieldOn([...this.#queuedSlots])) this.withdraw();
   }
 
   withdraw(): void {
@@ -122,21 +101,12 @@ export class LeadershipAttempt {
   }
 
   async #waitForAllToYield(term: Term): Promise<void> {
-    const { isSeenBy, isSubstitute, system, inFlight } = this.#deps;
+    const { system, inFlight } = this.#deps;
     const { timers } = system;
-    const sent = inFlight.settledExcept((member, slot) => !isSubstitute(member, slot), timers);
-    const drained = waitAtMost(timers, drainTimeoutMs, sent);
-    // Members running release 5394cea route writes to this node as soon as they see it.
-    while (this.#remainingMs() > 0 && !this.#legacyMembers().every(isSeenBy))
-      await sleepFor(timers, leadershipRetryMs);
+    const drained = waitAtMost(timers, drainTimeoutMs, inFlight.settled());
     while (this.#remainingMs() > 0 && !(await this.#requestFromAll(term)))
       await sleepFor(timers, leadershipRetryMs);
     await drained;
-    if (this.#legacyMembers().length === 0) return;
-    // Legacy members do not report when their writes as substitutes have finished, so wait a fixed
-    // time.
-    this.isAlmostDone = true;
-    await sleepFor(timers, strayRequestMs);
   }
 
   /** Returns true if every reachable member has yielded. */
@@ -150,10 +120,5 @@ export class LeadershipAttempt {
 
   #remainingMs(): number {
     return this.#withdrawn.pending ? this.#endAtMs - this.#deps.system.clock.monotonicMs() : 0;
-  }
-
-  #legacyMembers(): readonly PeerId[] {
-    const { isLegacy, isUp, others } = this.#deps;
-    return others().filter((id) => isUp(id) && isLegacy(id));
   }
 }

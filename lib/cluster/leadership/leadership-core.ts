@@ -9,6 +9,7 @@
  *
  * The diagram shows the main paths; `transitions` lists all of them.
  */
+
 import { isCoordinatingTerm, type Term } from './terms.ts';
 
 export type Phase =
@@ -113,13 +114,6 @@ const transitions: readonly Transition[] = [
   { from: ['probing'], on: 'failed', to: 'announcing', reason: 'startup', task: 'announce' },
   { from: ['probing', 'resting', 'standby'], on: 'done', to: 'acquiring', task: 'acquire' },
   { from: ['acquiring'], on: 'done', to: 'leading' },
-  {
-    from: ['acquiring'],
-    on: 'failed',
-    to: 'abandoning',
-    reason: 'interrupted',
-    task: 'drainLocal',
-  },
 
   { from: ['leading'], on: 'unfit', to: 'draining', reason: 'unfit', task: 'drain' },
   // Members that had already yielded may have switched to another coordinator during the pause.

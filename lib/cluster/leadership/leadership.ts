@@ -21,15 +21,11 @@
  * its storage is unwritable, its clock is wrong or it is slower than its peers (`fitness.ts`). It
  * then still serves keys that no other owner can.
  *
- * Release 5394cea lacks this protocol: its nodes route writes to a peer, and coordinate their own
- * keys, as soon as they see the peer as up. So a node acquires leadership once those members see
- * it, and answers the pings of a newly started one only after it has stopped coordinating that
- * member's keys.
- *
  * Each transition increments the node's term (`terms.ts`), which pings carry to members that were
  * unreachable. Every node detects failures independently (`ring-view.ts`), so nodes may briefly
  * disagree about an unresponsive member.
  */
+
 import { emptyBytes } from '../../base/bytes.ts';
 import { NotCoordinator } from '../../base/errors.ts';
 import { Deferred, type MaybePromise, noop } from '../../base/maybe-promise.ts';
@@ -42,7 +38,6 @@ import {
   LeadershipAttempt,
   type LeadershipAttemptDeps,
   probeMembers,
-  strayRequestMs,
 } from './leadership-attempt.ts';
 import {
   initialState,
@@ -65,6 +60,8 @@ export const maxReroutes = 5;
 /** A process pause longer than this fraction of `silenceMs` forces the node to step down. */
 const stallFraction = 0.75;
 const tickMs = 50;
+/** Time allowed for requests sent before a leadership change to arrive. */
+const strayRequestMs = 100;
 /** Interval between heartbeats during a long event-loop tick. */
 const heartbeatIntervalMs = 100;
 /**
@@ -90,10 +87,7 @@ export interface LeadershipDeps
   readonly forwardedTransactions: InFlight;
   /** True if this node's storage is writable and its clock is correct. */
   acceptsWrites(): boolean;
-  /**
-   * True if this node's keys have other owners, and all members can reroute to them when it steps
-   * down.
-   */
+  /** True if this node's keys have other owners. */
   sharesKeys(): boolean;
   /**
    * Becomes permanently false if another process uses this node's ID or the node is removed from
@@ -186,14 +180,6 @@ export class Leadership {
     return this.#rules.requests === 'run';
   }
 
-  /**
-   * True if the node is serving or is about to, so that even a write with a short deadline can wait
-   * for it.
-   */
-  get isServingSoon(): boolean {
-    return this.#attempt?.isAlmostDone === true || this.isServing;
-  }
-
   /** True if the node is in a leadership transition and will serve requests again afterwards. */
   get willServeAgain(): boolean {
     return this.#state.reason !== 'shutdown' && !this.isServing;
@@ -266,19 +252,12 @@ export class Leadership {
     return this.#rules.isChanging;
   }
 
-  /**
-   * Runs an operation that a peer forwarded, now or once this node is coordinating. Pass `slot` for
-   * a forwarded write, so that a deadlock with another node acquiring leadership can be detected.
-   */
-  run<T>(operation: () => MaybePromise<T>, slot?: number): MaybePromise<T> {
-    if (slot !== undefined) this.#attempt?.recordQueued(slot);
+  /** Runs an operation that a peer forwarded, now or once this node is coordinating. */
+  run<T>(operation: () => MaybePromise<T>): MaybePromise<T> {
     return this.#rules.requests === 'run' ? operation() : this.#queue.then(operation);
   }
 
-  /**
-   * Registers the leadership message handlers. Call it before answering pings: peers would
-   * otherwise mistake this node for release 5394cea and not notify it.
-   */
+  /** Registers the leadership message handlers. Call it before answering pings. */
   registerHandlers(): void {
     const { transport, newest, others, isUp } = this.#deps;
     transport.handle(leadershipKinds.acquire, async ({ from, body }) => {
@@ -296,11 +275,6 @@ export class Leadership {
     });
   }
 
-  /** See `LeadershipYield.yieldToLegacy`. */
-  yieldToLegacy(id: PeerId): MaybePromise<void> {
-    return this.#yielder.yieldToLegacy(id);
-  }
-
   /**
    * Resolves once this node coordinates, or has left coordination to its peers while it catches up.
    */
@@ -312,7 +286,6 @@ export class Leadership {
       this.#fitness.check();
       this.#checkHealth();
       this.#rejectQueued();
-      this.#attempt?.checkDeadlock();
     });
     this.#dispatch(this.#fitness.checkAtStartup() ? 'startUnfit' : 'start');
     await Promise.race([this.#started, this.#stopped]);
@@ -404,13 +377,13 @@ export class Leadership {
     this.#unreachable = this.stalledSince(startedAtMs) ? [] : unreachable;
   }
 
-  async #acquire(): Promise<TaskResult> {
+  async #acquire(): Promise<'done'> {
     this.#attempt = new LeadershipAttempt(this.#deps, this.#yielder, this.#unreachable);
     this.#unreachable = [];
-    const isComplete = await this.#attempt.run(this.#state.term + 1);
+    await this.#attempt.run(this.#state.term + 1);
     this.#attempt = undefined;
     this.#checkHealth();
-    return isComplete ? 'done' : 'failed';
+    return 'done';
   }
 
   async #announce(): Promise<'done'> {
@@ -468,7 +441,7 @@ export class Leadership {
    * too, and may queue them until this node has replied to theirs.
    */
   #drainLocal(operations: InFlight): Promise<void> {
-    return operations.settledExcept(() => true, this.#deps.system.timers);
+    return operations.settledLocally(this.#deps.system.timers);
   }
 
   /** Waits for all in-flight operations, including forwarded ones. */

@@ -20,9 +20,9 @@
  *
  * There is one flush timestamp per database, so n is also the sender's number of databases.
  *
- * Release 5394cea neither sends nor reads anything after the flush timestamps, so add new fields at
- * the end.
+ * Add new fields at the end, where older members ignore them.
  */
+
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
@@ -34,7 +34,7 @@ import type { PingReport } from '../membership/membership.ts';
 import type { RingClock } from '../membership/ring-clock.ts';
 import type { LayoutProgress } from '../membership/topology.ts';
 import { type CapabilitySet, localCapabilities } from './capabilities.ts';
-import { firstTerm, isCoordinatingTerm, type Term } from './terms.ts';
+import { isCoordinatingTerm, type Term } from './terms.ts';
 
 export interface PingsOptions {
   readonly bootNonce: number;
@@ -69,7 +69,6 @@ export interface PeerAnnouncement {
   readonly nearestMs: number | undefined;
   readonly common: CapabilitySet;
   readonly isDamaged: boolean;
-  /** Absent from the pings of older versions. */
   readonly endpoint?: ClientEndpoint;
 }
 
@@ -138,16 +137,15 @@ export class Pings {
     for (let remaining = reader.varint(); remaining > 0; remaining -= 1)
       flushTimestamps.push(reader.timestamp());
     if (flushTimestamps.length > maxDatabases) throw reader.error('has too many databases');
-    const { capabilities, term } = readCapabilities(reader);
-    // Older members send no ring time and use their wall clocks.
-    const ringMs = reader.isAtEnd ? wallMs : reader.u48();
-    const nearest = reader.isAtEnd ? 0 : reader.varint();
+    const capabilities = reader.varint();
+    const term = reader.varint();
+    const ringMs = reader.u48();
+    const nearest = reader.varint();
     const nearestMs = nearest === 0 ? undefined : nearest - 1;
-    const common = reader.isAtEnd ? 0 : reader.varint();
-    const isDamaged = !reader.isAtEnd && reader.byte() === 1;
-    // Older nodes omit this flag. Treat them as wiped while they are rebuilding.
-    const isWiped = reader.isAtEnd ? complete < progress.reading : reader.byte() === 1;
-    const isDiskFull = !reader.isAtEnd && reader.byte() === 1;
+    const common = reader.varint();
+    const isDamaged = reader.byte() === 1;
+    const isWiped = reader.byte() === 1;
+    const isDiskFull = reader.byte() === 1;
     const optional = reader.isAtEnd ? {} : { endpoint: readEndpoint(reader) };
     this.#options.onProgress(member, { disk, isWiped, progress, sentAfterMs });
     this.#options.databases.raiseTo(flushTimestamps.length);
@@ -169,10 +167,4 @@ export class Pings {
       ...(isDiskFull && { isDiskFull }),
     });
   }
-}
-
-/** Release 5394cea sends neither field and coordinates whenever it is up. */
-function readCapabilities(reader: ByteReader): Pick<PeerAnnouncement, 'capabilities' | 'term'> {
-  if (reader.isAtEnd) return { capabilities: 0, term: firstTerm };
-  return { capabilities: reader.varint(), term: reader.varint() };
 }

@@ -21,10 +21,7 @@ export class RemoteNodeDetector {
   readonly #nearest: (number | undefined)[] = [];
   #isRemote = false;
 
-  /**
-   * Records a member's report. `nearestMs` is undefined if the member has no measurement or runs an
-   * older version.
-   */
+  /** Records a member's report. `nearestMs` is undefined if the member has no measurement. */
   update(member: number, nearestMs: number | undefined): void {
     this.#nearest[member] = nearestMs;
   }

@@ -1,14 +1,12 @@
 /**
  * Tracks which members are coordinating writes. A node increments its term on every leadership
- * transition (see `leadership.ts`) and coordinates while the term is odd. Nodes running release
- * 5394cea have no term and always count as coordinating.
+ * transition (see `leadership.ts`) and coordinates while the term is odd.
  */
+
 import type { Clock } from '../../base/runtime/interfaces.ts';
 
 /** A leadership counter that only increases during the life of a process. */
 export type Term = number;
-/** The first coordinating term. It is also assumed for nodes that report no term. */
-export const firstTerm: Term = 1;
 
 /**
  * How long a member counts as recently started. By then it has reconciled its latest writes with
@@ -79,15 +77,8 @@ export class MemberTerms {
   }
 
   hasChangedWithin(member: number, ms: number): boolean {
-    return this.hasChangedSince(member, this.#clock.monotonicMs() - ms);
-  }
-
-  /**
-   * True if the member's term changed after `startedAtMs`, so it may be waiting for operations that
-   * this node started then.
-   */
-  hasChangedSince(member: number, startedAtMs: number): boolean {
-    return (this.#members[member]?.sinceMs ?? startedAtMs) > startedAtMs;
+    const known = this.#members[member];
+    return known !== undefined && known.sinceMs > this.#clock.monotonicMs() - ms;
   }
 
   /**

@@ -5,12 +5,12 @@
  *                 text: member expected at the receiver's address | text: host that was dialled
  *   offer         u8 2 | varint length | identity, with the receiver's node id | ring
  *   join          u8 2 | id (20) | member info | settings: text, varints partitions, databases, n
- *                 | u8 bitmask of explicit settings, plus 128 if collections are supported
- *                   and 64 if the node refuses peer protocol 1
+ *                 | u8 bitmask of explicit settings, plus `versionBits`
  *                 | text: the member to replace
  *
  * The ring tag identifies a ring without revealing its key.
  */
+
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import type { Hashes } from '../../base/runtime/interfaces.ts';
@@ -61,16 +61,12 @@ export interface JoinRequest {
   readonly given: readonly string[];
   /** Name or ID of the dead member to replace, or an empty string. */
   readonly replace: string;
-  /** False if the joining node, or a member that forwarded its request, runs release 5394cea. */
-  readonly supportsCollections: boolean;
-  /** Set by versions after 0.2.0, which cannot connect to members that run 52c81810. */
-  readonly refusesProtocol1?: true;
 }
 
 const format = 2;
 const tagBytes = 8;
-const collectionsBit = 128;
-const refusesProtocol1Bit = 64;
+/** Tells a 0.2.0 member that this node supports collections (128) and refuses protocol 1 (64). */
+const versionBits = 128 | 64;
 const flags = { bootstrap: 1, inRing: 2, listsYou: 4, removedYou: 8 } as const;
 
 export function ringTagOf(ringKey: Buffer, hashes: Hashes): Buffer {
@@ -136,9 +132,8 @@ export function decodeRingOffer(bytes: Buffer): RingMembership {
 }
 
 export function encodeJoinRequest(request: JoinRequest): Buffer {
-  const { id, info, settings, given, replace, supportsCollections } = request;
+  const { id, info, settings, given, replace } = request;
   const bits = ringDirectives.map((name, at) => (given.includes(name) ? 1 << at : 0));
-  if (request.refusesProtocol1) bits.push(refusesProtocol1Bit);
   const { clusterName, partitions, databases, n } = settings;
   const writer = new ByteWriter(128).byte(format).bytes(Buffer.from(id, 'hex'));
   writeMemberInfo(writer, info);
@@ -147,7 +142,7 @@ export function encodeJoinRequest(request: JoinRequest): Buffer {
     .varint(partitions)
     .varint(databases)
     .varint(n)
-    .byte(bits.reduce((mask, bit) => mask | bit, supportsCollections ? collectionsBit : 0))
+    .byte(bits.reduce((mask, bit) => mask | bit, versionBits))
     .lengthPrefixed(Buffer.from(replace))
     .finish();
 }
@@ -166,9 +161,7 @@ export function decodeJoinRequest(bytes: Buffer): JoinRequest {
   reader.expectEnd();
   const given = ringDirectives.filter((_, at) => (mask & (1 << at)) !== 0);
   const settings = { clusterName, partitions, databases, n };
-  const supportsCollections = (mask & collectionsBit) !== 0;
-  const request = { id, info, settings, given, replace, supportsCollections };
-  return (mask & refusesProtocol1Bit) === 0 ? request : { ...request, refusesProtocol1: true };
+  return { id, info, settings, given, replace };
 }
 
 function checkFormat(reader: ByteReader): void {

@@ -2,11 +2,13 @@
  * Exchanges introductions (name, address and ring) whenever this node connects to a peer. Incoming
  * membership messages are dispatched to the node's current phase.
  */
+
 import { assert } from '../../base/assert.ts';
 import { CodecError } from '../../base/byte-reader.ts';
 import { RedisError } from '../../base/errors.ts';
 import { andThen, type Deferred, type MaybePromise, noop } from '../../base/maybe-promise.ts';
 import { type System, sleepFor } from '../../base/runtime/interfaces.ts';
+import { outdatedPeerText } from '../transport/peer-protocol.ts';
 import {
   type PeerAddress,
   PeerError,
@@ -49,6 +51,8 @@ export interface MembershipPhase {
   onContacted?(peer: PeerId, introduction: Introduction, address: PeerAddress): void;
   discover?(from: PeerId, request: DiscoveryRequest): MaybePromise<DiscoveryReply>;
   onDisconnected(peer: PeerId): void;
+  /** See `Transport.onOutdated`. */
+  onOutdated(peer: PeerId, dialled: string | undefined): void;
   onOwnAddress(address: PeerAddress): void;
   handleOffer(from: PeerId, offer: RingMembership): MaybePromise<Buffer>;
   /**
@@ -69,6 +73,8 @@ export class Introductions {
   #phase: MembershipPhase | undefined;
   /** Connected peers and the address at which each was dialled. */
   readonly #connected = new Map<PeerId, PeerAddress>();
+  /** Dialled addresses at which a node of an outdated release has answered. */
+  readonly #outdatedAddresses = new Set<string>();
 
   constructor(transport: Transport) {
     this.#transport = transport;
@@ -122,6 +128,10 @@ export class Introductions {
       this.#connected.delete(peer);
       this.#current.onDisconnected(peer);
     });
+    this.#transport.onOutdated((peer, dialled) => {
+      if (dialled !== undefined) this.#outdatedAddresses.add(dialled);
+      this.#current.onOutdated(peer, dialled);
+    });
     this.#transport.onOwnAddress((address) => this.#current.onOwnAddress(address));
   }
 
@@ -145,28 +155,29 @@ export class Introductions {
       });
   }
 
-  /** Older versions refuse this request. Their introduction alone shows that they are empty. */
   discover(peer: PeerId, request: DiscoveryRequest): Deferred<DiscoveryReply> {
     const body = encodeDiscoveryRequest(request);
     return this.#transport
       .call(peer, membershipKinds.discover, body, discoverTimeoutMs)
-      .then(decodeDiscoveryReply, (error: unknown) => {
-        if (!(error instanceof PeerError) || error.code !== 'refused') throw error;
-        return { isAvailable: true, contacts: [] };
-      });
+      .then(decodeDiscoveryReply);
   }
 
   /**
    * Dials an address and returns the peer's ID, or undefined if no node with this `cluster-name`
-   * answers in time.
+   * answers in time. Throws a `RedisError` if the node's release is too old.
    */
   async find(address: PeerAddress, { timers, clock }: System): Promise<PeerId | undefined> {
     const name = addressKey(address);
     const endAtMs = clock.monotonicMs() + findTimeoutMs;
+    this.#outdatedAddresses.delete(name);
     this.#transport.dial(address);
     for (;;) {
       for (const [peer, dialled] of this.#connected) {
         if (addressKey(dialled) === name) return peer;
+      }
+      if (this.#outdatedAddresses.has(name)) {
+        this.#transport.stopDialling(address);
+        throw new RedisError(`ERR the node at ${name} ${outdatedPeerText}`);
       }
       if (clock.monotonicMs() >= endAtMs) {
         this.#transport.stopDialling(address);

@@ -83,9 +83,6 @@ export class JoinAdmission {
     const { topology, transport, changes } = this.#deps;
     if (topology.isActive(request.id)) return emptyBytes;
     this.#validateRequest(request);
-    if (from === request.id && !request.supportsCollections) {
-      throw new RedisError('BUSY release 5394cea cannot join this ring; upgrade the joining node');
-    }
     const replaces = this.#replacedBy(request);
     // The joining node retries every second and logs this error for its operator.
     if (replaces === undefined) {
@@ -112,16 +109,8 @@ export class JoinAdmission {
     return emptyBytes;
   }
 
-  #validateRequest({ id, settings, given, refusesProtocol1 }: JoinRequest): void {
-    const { status, topology, transport } = this.#deps;
-    const isOutdated = (member: PeerId): boolean =>
-      transport.protocolOf(member) === 1 && status(member) !== 'down';
-    if (refusesProtocol1 && topology.newest.members.some(isOutdated)) {
-      throw new RedisError(
-        'ERR a member runs release 52c81810: upgrade every member to 0.2.0 before adding a node ' +
-          'of a later version',
-      );
-    }
+  #validateRequest({ id, settings, given }: JoinRequest): void {
+    const { topology } = this.#deps;
     if (topology.isRemoved(id)) {
       throw new RedisError(
         'ERR this node was removed from its ring: restart it with an empty data directory',

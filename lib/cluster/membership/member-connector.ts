@@ -10,6 +10,7 @@
  * Two rings never merge. If a node from another ring is found at a member's address, it is told so.
  * If that node's ring has never had a second member, it concludes that it has lost its disk.
  */
+
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { andThen, type Deferred, type MaybePromise, noop } from '../../base/maybe-promise.ts';
@@ -68,6 +69,7 @@ export class MemberConnector implements MembershipPhase {
   readonly #queuedEvents: ((events: MemberConnectorEvents) => void)[] = [];
   /** Members that reported having no ring, or a layout that does not include this node. */
   readonly #behind = new Set<PeerId>();
+  readonly #outdated = new Set<PeerId>();
   readonly #offering = new Set<PeerId>();
   /** The address being dialled for each member. */
   readonly #dialled = new Map<PeerId, PeerAddress>();
@@ -149,6 +151,19 @@ export class MemberConnector implements MembershipPhase {
       this.#offerRing(peer);
     }
     this.#addresses.update(peer, { ...info, host: info.host || (address?.host ?? '') });
+  }
+
+  /** True if the latest handshake with this member showed that its release is too old. */
+  isOutdated(member: PeerId): boolean {
+    return this.#outdated.has(member);
+  }
+
+  onOutdated(peer: PeerId): void {
+    if (this.#topology.isKnown(peer)) this.#outdated.add(peer);
+  }
+
+  onConnected(peer: PeerId): void {
+    this.#outdated.delete(peer);
   }
 
   onDisconnected(): void {}

@@ -42,8 +42,6 @@ export interface MembershipOptions {
   ping(): Buffer;
   /** Called for each incoming ping. The callback must decode it and call `applyPing`. */
   onPing(member: number, body: Buffer, sentAfterMs: number): void;
-  /** Delays the reply to a member's ping (see `PeerHealthOptions`). */
-  beforePingReply(id: PeerId): MaybePromise<void>;
   numberOf(id: PeerId): number | undefined;
   /** Called when peers report that this node's disk has been rolled back. */
   onDiskRollback(): void;
@@ -113,7 +111,6 @@ export class Membership {
       silenceMs: options.silenceMs,
       ping: () => options.ping(),
       onPing: (member, body, sentAfterMs) => options.onPing(member, body, sentAfterMs),
-      beforePingReply: (id) => options.beforePingReply(id),
       onRefused: (reason) => this.#onPingRejected(decodeErrorCode(reason)),
     });
     this.exchange = new LayoutExchange(transport, system, topology);

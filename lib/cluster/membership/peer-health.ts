@@ -7,7 +7,6 @@
 
 import { peerErrorTexts } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
 import type { System, Timer } from '../../base/runtime/interfaces.ts';
 import type { PeerStatus } from '../gossip/member.ts';
 import { PeerError, type PeerId, type Transport } from '../transport/transport.ts';
@@ -25,11 +24,6 @@ export interface PeerHealthOptions {
    * time, on the local clock. `body` is valid only during this tick.
    */
   onPing(member: number, body: Buffer, sentAfterMs: number): void;
-  /**
-   * The reply to this member's ping, which makes it see this node as up, waits until the result
-   * resolves.
-   */
-  beforePingReply(id: PeerId): MaybePromise<void>;
   /** Called when a member rejects this node's ping. */
   onRefused(reason: string): void;
 }
@@ -118,13 +112,12 @@ export class PeerHealth {
       if (peer === undefined) throw new RedisError(peerErrorTexts.notMember);
       peer.hasPinged = true;
       this.#options.onPing(peer.member, body, this.#system.clock.monotonicMs() - ageMs);
-      const ready = this.#options.beforePingReply(from);
       // The peer is evidently back, so skip the reconnect backoff, which can exceed a second.
       if (peer.core.status === 'down') {
         this.#transport.redial(from);
         this.#ping(peer);
       }
-      return andThen(ready, () => this.#options.ping());
+      return this.#options.ping();
     });
     this.#transport.onConnected((id) => {
       const peer = this.#byId.get(id);

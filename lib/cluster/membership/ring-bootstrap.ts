@@ -6,6 +6,7 @@
  *   no stored ring, seeds      persist a node ID, then create or join a ring (`ring-formation.ts`)
  *   stored ring                rejoin it (`member-connector.ts`); seeds are only extra addresses
  */
+
 import { assert } from '../../base/assert.ts';
 import { RedisError } from '../../base/errors.ts';
 import { type Deferred, noop } from '../../base/maybe-promise.ts';
@@ -224,14 +225,7 @@ export class RingBootstrap {
     const { settings, isGiven, replace } = this.#options;
     const given = ringDirectives.filter((directive) => isGiven(directive));
     const info = this.#memberInfo(topology.selfId);
-    const request = {
-      id: topology.selfId,
-      info,
-      settings,
-      given,
-      replace,
-      supportsCollections: true,
-    };
+    const request = { id: topology.selfId, info, settings, given, replace };
     await this.#join(peer, request).then(undefined, (error: unknown) => {
       if (!(error instanceof PeerError)) throw error;
       throw new RedisError(error.code === 'refused' ? error.message : `ERR ${error.message}`);

@@ -16,6 +16,7 @@
  *
  * Invariant: a node belongs only to the first ring that it stored.
  */
+
 import { emptyBytes } from '../../base/bytes.ts';
 import { withoutPrefix } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -25,6 +26,7 @@ import { createInitialLayout } from '../../model/ring/claim.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { Member } from '../gossip/member.ts';
 import type { MemberInfo } from '../gossip/member-info.ts';
+import { outdatedPeerText } from '../transport/peer-protocol.ts';
 import {
   isRefusedWith,
   type PeerAddress,
@@ -216,6 +218,12 @@ export class RingFormation implements MembershipPhase {
     this.#seeds.forget(peer);
   }
 
+  /** An outdated seed aborts startup. A node that merely connects to this one does not. */
+  onOutdated(_peer: PeerId, dialled: string | undefined): void {
+    if (dialled === undefined || this.#chosen !== undefined) return;
+    this.done.reject(new IdentityError(`the seed at ${dialled} ${outdatedPeerText}`));
+  }
+
   onOwnAddress(address: PeerAddress): void {
     this.#seeds.connected(this.#id, address);
     if (this.#canCreateRing()) this.refresh();
@@ -243,7 +251,7 @@ export class RingFormation implements MembershipPhase {
     const { settings, isGiven, replace } = this.#options;
     const given = ringDirectives.filter((name) => isGiven(name));
     const info = this.#options.info();
-    const request = { id: this.#id, info, settings, given, replace, supportsCollections: true };
+    const request = { id: this.#id, info, settings, given, replace };
     const admitted = (): void => {
       this.#lastRejection = '';
     };

@@ -14,11 +14,12 @@
  * `handshakeRefusals` in place of the 0; an unauthenticated node learns nothing else. The sides
  * strictly alternate, so any bytes beyond the expected message are a protocol violation.
  */
+
 import { assert } from '../../base/assert.ts';
 import { emptyBytes, readU48, writeU48 } from '../../base/bytes.ts';
 import { encodeLossless } from '../../base/lossless-utf8.ts';
 import type { Hashes } from '../../base/runtime/interfaces.ts';
-import { advertisedProtocol } from './peer-protocol.ts';
+import { advertisedProtocol, outdatedPeerText } from './peer-protocol.ts';
 
 /** The version of these four messages. The nonces carry the version of the peer protocol. */
 export const handshakeVersion = 2;
@@ -48,10 +49,7 @@ export const handshakeRefusals = {
   secret: { code: 3, text: 'the peer-secrets differ' },
   remote: { code: 4, text: 'without peer-secret only nodes of the same machine may connect' },
   /** Sent as `version`, which the outdated peer can decode. */
-  outdated: {
-    code: 1,
-    text: 'its peer protocol is too old; upgrade every member to 0.2.0 first, then to this version',
-  },
+  outdated: { code: 1, text: `it ${outdatedPeerText}` as string },
 } as const;
 
 type Refusal = keyof typeof handshakeRefusals;
@@ -64,6 +62,8 @@ export interface HandshakeRefused {
   readonly refusal: Refusal;
   /** The other side's mismatching version or cluster name, for the log. */
   readonly theirs?: string;
+  /** The ID of a peer that authenticated itself but whose protocol is too old. */
+  readonly outdatedPeer?: Buffer;
 }
 
 export type HandshakeStep =
@@ -135,8 +135,9 @@ function agreedProtocol({ diallerNonce, acceptorNonce }: Session): number {
   return Math.min(advertisedProtocol(diallerNonce), advertisedProtocol(acceptorNonce));
 }
 
-function refuseOutdated(protocol: number): HandshakeRefused {
-  return refuse('outdated', Buffer.from([handshakeRefusals.outdated.code]), String(protocol));
+function refuseOutdated(protocol: number, outdatedPeer: Buffer): HandshakeRefused {
+  const send = Buffer.from([handshakeRefusals.outdated.code]);
+  return { ...refuse('outdated', send, String(protocol)), outdatedPeer };
 }
 
 function refusedByPeer(code: number): HandshakeRefused {
@@ -209,7 +210,7 @@ export class DiallerHandshake implements Handshake {
       return refuse('secret', Buffer.from([handshakeRefusals.secret.code]));
     }
     const protocol = agreedProtocol(session);
-    if (protocol < this.#party.minProtocol) return refuseOutdated(protocol);
+    if (protocol < this.#party.minProtocol) return refuseOutdated(protocol, session.acceptorId);
     this.#session = session;
     this.#received = emptyBytes;
     const ownProof = computeProof('D', this.#party, session);
@@ -299,7 +300,7 @@ export class AcceptorHandshake implements Handshake {
       return refuse('secret', Buffer.from([handshakeRefusals.secret.code]));
     }
     const protocol = agreedProtocol(session);
-    if (protocol < this.#party.minProtocol) return refuseOutdated(protocol);
+    if (protocol < this.#party.minProtocol) return refuseOutdated(protocol, session.diallerId);
     const welcome = Buffer.alloc(welcomeBytes);
     welcome[0] = statusOk;
     const token = this.#token();

@@ -19,7 +19,7 @@ import {
 import { FrameReader, FrameWriter, type PeerMessage } from './peer-frames.ts';
 import type { PeerLogLimiter } from './peer-log-limiter.ts';
 import type { Socket, SocketEvents } from './sockets.ts';
-import type { PeerId, SentCounts } from './transport.ts';
+import type { OutdatedPeerListener, PeerId, SentCounts } from './transport.ts';
 
 export interface LinkOwner {
   /** The dialled address as `host:port`, or undefined for an inbound link. */
@@ -43,8 +43,7 @@ export interface LinkContext {
   /** Without a secret, only nodes on this machine are accepted as peers. */
   readonly hasSecret: boolean;
   readonly sent: SentCounts;
-  /** Called when a handshake has completed, before the link's owner is notified. */
-  onNegotiated(peer: PeerId, protocol: number): void;
+  readonly onOutdated: OutdatedPeerListener;
   /** Schedules the link's `flush` for the end of this tick. */
   scheduleFlush(link: PeerLink): void;
 }
@@ -64,7 +63,6 @@ export class PeerLink implements SocketEvents {
   #deadline: Timer | undefined;
   #keepaliveAtMs = 0;
   #silentMs = 0;
-  #protocol = 0;
 
   constructor(context: LinkContext, owner: LinkOwner, handshake: Handshake) {
     this.#context = context;
@@ -102,8 +100,6 @@ export class PeerLink implements SocketEvents {
     sent.messages += 1;
     if (!this.#writer.isFrameOpen) sent.frames += 1;
     this.#writer.write(kind, requestId, token, body);
-    // Protocol 1 allows only one message per frame.
-    if (this.#protocol === 1) this.#writer.endFrame();
   }
 
   flush(): void {
@@ -167,8 +163,6 @@ export class PeerLink implements SocketEvents {
     this.#state = 'ready';
     this.peerId = step.peerId.toString('hex');
     this.token = step.token;
-    this.#protocol = step.protocol;
-    this.#context.onNegotiated(this.peerId, step.protocol);
     this.#keepaliveAtMs = this.#context.system.clock.monotonicMs();
     this.#context.logLimiter.clear(this.#host());
     this.#owner.onReady();
@@ -189,7 +183,7 @@ export class PeerLink implements SocketEvents {
   /**
    * Sends the rejection and closes the link after a delay, because closing discards unsent bytes.
    */
-  #refuse({ by, refusal, theirs, send }: HandshakeRefused): void {
+  #refuse({ by, refusal, theirs, send, outdatedPeer }: HandshakeRefused): void {
     const { text } = handshakeRefusals[refusal];
     const event = by === 'us' ? 'a peer was refused' : 'a peer refused this node';
     this.#warn(`${event}: ${text}`, theirs === undefined ? {} : { theirs });
@@ -201,6 +195,8 @@ export class PeerLink implements SocketEvents {
     this.#writeRaw(send);
     this.#deadline?.cancel();
     this.#deadline = this.#context.system.timers.after(refusalLingerMs, () => this.end(text));
+    if (outdatedPeer !== undefined)
+      this.#context.onOutdated(outdatedPeer.toString('hex'), this.#owner.dialled);
   }
 
   #onTimeout(): void {

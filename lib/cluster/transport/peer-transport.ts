@@ -7,6 +7,7 @@
  * the newer link is kept and the other address is suspended until that link breaks. An inbound link
  * is never closed in favour of another, because it may have requests in flight.
  */
+
 import { assert } from '../../base/assert.ts';
 import { Deferred, type MaybePromise } from '../../base/maybe-promise.ts';
 import type { System, Timer } from '../../base/runtime/interfaces.ts';
@@ -31,6 +32,7 @@ import { PeerLogLimiter } from './peer-log-limiter.ts';
 import { advertiseProtocol, maxPeerProtocol, minPeerProtocol } from './peer-protocol.ts';
 import type { Listener, Socket, SocketEvents, Sockets } from './sockets.ts';
 import type {
+  OutdatedPeerListener,
   PartListener,
   PeerAddress,
   PeerId,
@@ -71,7 +73,6 @@ export class PeerTransport implements Transport {
   );
   readonly #diallers = new Map<string, Dialler>();
   readonly #peers = new Map<PeerId, Peer>();
-  readonly #protocols = new Map<PeerId, number>();
   /** Inbound links before and after authentication, oldest first. */
   readonly #unauthenticated = new Set<InboundLink>();
   readonly #inbound = new Set<InboundLink>();
@@ -80,6 +81,7 @@ export class PeerTransport implements Transport {
   readonly #disconnectedListeners: ((peer: PeerId) => void)[] = [];
   readonly #unreachableListeners: ((peer: PeerId) => void)[] = [];
   readonly #ownAddressListeners: ((address: PeerAddress) => void)[] = [];
+  readonly #outdatedListeners: OutdatedPeerListener[] = [];
   readonly #deadlines: Deadlines;
   readonly #context: LinkContext;
   readonly #diallerDeps: DiallerDeps;
@@ -106,7 +108,9 @@ export class PeerTransport implements Transport {
       silenceMs: Math.max(minLinkTimeoutMs, options.silenceMs ?? 0),
       hasSecret: options.secret !== '',
       sent: this.sent,
-      onNegotiated: (peer, protocol) => void this.#protocols.set(peer, protocol),
+      onOutdated: (peer, dialled) => {
+        for (const listener of this.#outdatedListeners) listener(peer, dialled);
+      },
       scheduleFlush: (link) => this.#markDirty(link),
     };
     this.#diallerDeps = {
@@ -223,10 +227,6 @@ export class PeerTransport implements Transport {
     return this.#peers.get(peer)?.dialler !== undefined;
   }
 
-  protocolOf(peer: PeerId): number | undefined {
-    return this.#protocols.get(peer);
-  }
-
   redial(peer: PeerId): void {
     for (const dialler of this.#diallers.values()) if (dialler.peerId === peer) dialler.redialNow();
   }
@@ -263,6 +263,10 @@ export class PeerTransport implements Transport {
 
   onUnreachable(listener: (peer: PeerId) => void): void {
     this.#unreachableListeners.push(listener);
+  }
+
+  onOutdated(listener: OutdatedPeerListener): void {
+    this.#outdatedListeners.push(listener);
   }
 
   onOwnAddress(listener: (address: PeerAddress) => void): void {

@@ -10,6 +10,7 @@
  * Incoming request and reply bodies are valid only during the current tick. An outgoing body must
  * not be modified after it is passed in, but may be reused for several calls.
  */
+
 import { CodecError } from '../../base/byte-reader.ts';
 import {
   decodeErrorCode,
@@ -112,8 +113,8 @@ export interface PeerRequest {
    */
   readonly delayedMs?: number | undefined;
   /**
-   * Sends a partial reply ahead of the final one. The peer must use protocol 2. A part that exceeds
-   * the maximum frame size fails the call.
+   * Sends a partial reply ahead of the final one. A part that exceeds the maximum frame size
+   * fails the call.
    */
   sendPart(body: Buffer): void;
 }
@@ -126,6 +127,9 @@ export type PartListener = (body: Buffer) => void;
  * `refused` error with the same text.
  */
 export type PeerRequestHandler = (request: PeerRequest) => MaybePromise<Buffer>;
+
+/** `dialled` is the peer's address as `host:port`, or undefined if the peer opened the link. */
+export type OutdatedPeerListener = (peer: PeerId, dialled: string | undefined) => void;
 
 /** Totals over all links since startup. */
 export interface SentCounts {
@@ -178,8 +182,6 @@ export interface Transport {
   /** Fails all pending calls to the peer with `timeout`. Call it when the peer is marked down. */
   failPendingCalls(peer: PeerId): void;
   isConnected(peer: PeerId): boolean;
-  /** The peer protocol agreed in the latest handshake with the peer, in either direction. */
-  protocolOf(peer: PeerId): number | undefined;
   /** Reconnects immediately, skipping any backoff, because the peer is known to be up. */
   redial(peer: PeerId): void;
   /**
@@ -200,6 +202,8 @@ export interface Transport {
   onConnected(listener: (peer: PeerId, address: PeerAddress) => void): void;
   onDisconnected(listener: (peer: PeerId) => void): void;
   onUnreachable(listener: (peer: PeerId) => void): void;
+  /** Reports each refusal of an authenticated peer whose protocol is too old. */
+  onOutdated(listener: OutdatedPeerListener): void;
   /** Reports a dialled address that belongs to this node. The address is not dialled again. */
   onOwnAddress(listener: (address: PeerAddress) => void): void;
 }

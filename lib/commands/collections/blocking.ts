@@ -82,7 +82,7 @@ export function blockingHandler(command: BlockingCommand): Handler {
     };
     if (!isPromise(first)) return replyOrBlock(first);
     const tried = first.then(undefined, (error: unknown) => {
-      if (isRetryable(call, command, error)) return null;
+      if (isRetryable(command, error)) return null;
       throw error;
     });
     return awaitBeforeBlocking(call.session, tried, replyOrBlock);
@@ -205,7 +205,7 @@ async function tryAgain(
   try {
     return await command.attempt(call, args);
   } catch (error) {
-    if (isRetryable(call, command, error)) {
+    if (isRetryable(command, error)) {
       const isFinal = command.keysOf(args).length === 1 || hasCode(error, 'uncertain');
       return isFinal ? undefined : tryEachKey(call, command, args);
     }
@@ -213,8 +213,7 @@ async function tryAgain(
     if (command.unblockError === undefined) return tryEachKey(call, command, args);
     return command.unblockError(error, call, args).then(
       (end) => (end === undefined ? null : Promise.reject(end)),
-      (failure: unknown) =>
-        isRetryable(call, command, failure) ? undefined : Promise.reject(failure),
+      (failure: unknown) => (isRetryable(command, failure) ? undefined : Promise.reject(failure)),
     );
   }
 }
@@ -241,7 +240,7 @@ async function tryEachKey(
       if (!isNullReply(reply)) return reply;
     } catch (error) {
       if (hasCode(error, 'wrong-type')) continue;
-      if (!isRetryable(call, command, error)) throw error;
+      if (!isRetryable(command, error)) throw error;
       // Stop here, because an element may already have been popped.
       if (hasCode(error, 'uncertain')) return undefined;
       hasFailed = true;
@@ -254,13 +253,8 @@ async function tryEachKey(
  * True if the key's owners are unavailable, or if the outcome is uncertain but any popped element
  * will be requeued.
  */
-function isRetryable(
-  { deps }: CommandContext,
-  { requeuesIfUnacked }: BlockingCommand,
-  error: unknown,
-): boolean {
-  if (hasCode(error, 'uncertain'))
-    return requeuesIfUnacked === true && deps.cluster.members.allSupport('unacked-pops');
+function isRetryable({ requeuesIfUnacked }: BlockingCommand, error: unknown): boolean {
+  if (hasCode(error, 'uncertain')) return requeuesIfUnacked === true;
   return isUnavailable(error);
 }
 

@@ -3,6 +3,7 @@
  * transaction: it operates on its key's elements in memory and computes its reply within one
  * event-loop tick.
  */
+
 import { fromMapKey, mapKey, ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { matchesScanPattern } from '../../base/glob.ts';
@@ -51,7 +52,7 @@ type PointAccess = Required<Pick<Command, 'looksUp' | 'handler'>>;
  * whole collection.
  */
 export function pointAccess(looksUp: PointLookupMode, run: Handler): PointAccess {
-  return { looksUp, handler: requireCollectionSupport(atomicOnlyHandler(run, firstKey, looksUp)) };
+  return { looksUp, handler: atomicOnlyHandler(run, firstKey, looksUp) };
 }
 
 export function pointReader(kind: ElementKind, run: ElementsHandler): PointAccess {
@@ -103,22 +104,9 @@ export function atomicOnKeys(
   run: Handler,
   crossShard?: Handler,
 ): Handler {
-  return requireCollectionSupport(
-    crossShard === undefined
-      ? atomicOnlyHandler(run, keysOf)
-      : atomicHandler(run, keysOf, crossShard),
-  );
-}
-
-/** Wraps a handler so that it fails while any ring member runs a release without collections. */
-function requireCollectionSupport(handler: Handler): Handler {
-  return (call, args) => {
-    const { isMultiNode, members } = call.deps.cluster;
-    if (isMultiNode && !members.allSupport('collections')) {
-      members.requireAll('collections', argument(args, 0).toString().toUpperCase());
-    }
-    return handler(call, args);
-  };
+  return crossShard === undefined
+    ? atomicOnlyHandler(run, keysOf)
+    : atomicHandler(run, keysOf, crossShard);
 }
 
 /**
@@ -200,17 +188,17 @@ export function checkCopyLimit(elements: number, limit: number = maxCopiedElemen
 
 type Pairs = readonly (readonly [name: string, value: string])[];
 
-function checkStoreLimit({ deps }: CommandContext, elements: Pairs): void {
+function checkStoreLimit(elements: Pairs): void {
   const { length } = elements;
   if (length <= maxCopiedElements) return;
   const bytes = elements.reduce((sum, [name, value]) => sum + name.length + value.length, 0);
-  const fits = bytes <= maxChunkedBytes && shouldUseSnapshot(deps, length);
+  const fits = bytes <= maxChunkedBytes && shouldUseSnapshot(length);
   checkCopyLimit(length, fits ? maxChunkedElements : maxCopiedElements);
 }
 
 /** Inserts the elements into `target`, which must be empty. */
 function putAll(call: CommandContext, to: DatabaseKey, target: KeyElements, elements: Pairs): void {
-  if (shouldUseSnapshot(call.deps, elements.length))
+  if (shouldUseSnapshot(elements.length))
     writeSnapshotSync(currentTransaction(call), to, target, elements);
   else for (const [name, value] of elements) target.set(name, value);
 }
@@ -223,13 +211,13 @@ export function copyElementsSync(
   source: Iterable<Element>,
 ): void {
   const elements = mapWithHeartbeats(call, source, ({ name, value }) => [name, value] as const);
-  checkStoreLimit(call, elements);
+  checkStoreLimit(elements);
   putAll(call, to, target, elements);
 }
 
 /** Stores the result of a command such as SUNIONSTORE, after checking the size limit. */
 export const storeElements: typeof replaceElements = (call, key, kind, elements, event) => {
-  checkStoreLimit(call, elements);
+  checkStoreLimit(elements);
   return replaceElements(call, key, kind, elements, event);
 };
 

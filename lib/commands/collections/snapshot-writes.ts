@@ -13,7 +13,6 @@ import type { KeyElements } from '../../replication/transactions/key-elements.ts
 import type { DatabaseKey, Transaction } from '../../replication/transactions/transaction.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
 import type { CommandContext } from '../core/command.ts';
-import type { CommandDeps } from '../core/deps.ts';
 
 /** Number of chunks sent to the key's owners in one message. */
 const chunksPerMessage = 4;
@@ -21,14 +20,9 @@ const chunksPerMessage = 4;
 /** Collections up to this size are stored as one record per element. */
 const maxUnchunkedElements = 1000;
 
-/**
- * True if `count` elements are enough for a chunked snapshot and all ring members support the
- * format.
- */
-export function shouldUseSnapshot({ cluster }: CommandDeps, count: number): boolean {
-  return (
-    count > maxUnchunkedElements && (!cluster.isMultiNode || cluster.members.allSupport('chunks'))
-  );
+/** True if `count` elements are enough for a chunked snapshot. */
+export function shouldUseSnapshot(count: number): boolean {
+  return count > maxUnchunkedElements;
 }
 
 /** Synchronously writes the elements as a snapshot into `target`, which must be empty. */

@@ -2,6 +2,7 @@
  * Client-side caching commands: CLIENT TRACKING, CACHING, TRACKINGINFO and GETREDIR. Error messages
  * and the order of validation match Redis 7.
  */
+
 import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
@@ -120,8 +121,6 @@ export function clientTracking(call: CommandContext, args: readonly Buffer[]): M
     return ok;
   }
   if (!isKeyword(args[2], 'on')) throw new RedisError(syntaxError);
-  // Members that run release 5394cea do not send invalidations for their writes.
-  deps.cluster.members.requireAll('collections', 'CLIENT TRACKING');
   const previous = session.caching;
   const mode = modeOf(requested, previous);
   const existing = previous?.prefixes ?? [];

@@ -4,6 +4,7 @@
  * themselves. They are also local inside a transaction, so members query each other by forwarding a
  * one-command transaction.
  */
+
 import { CodecError } from '../../base/byte-reader.ts';
 import { RedisError } from '../../base/errors.ts';
 import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
@@ -27,14 +28,13 @@ export function runOnAllMembers(
     const localReply = handler(call, args);
     if (batched || !deps.cluster.isMultiNode || isClusterEnabled(deps)) return localReply;
     const commands = [[Buffer.from('client'), ...args.slice(1)]];
-    const isCounted = deps.cluster.members.allSupport('script-batches');
     const body = encodeBatch({
       db: 0,
       r: undefined,
       w: undefined,
       watched: [],
       commands,
-      isCounted,
+      isCounted: true,
     });
     const { members, selfId } = deps.cluster.ring();
     const others = members.filter(({ id, state }) => id !== selfId && state !== 'down');

@@ -2,6 +2,7 @@
  * DUMP and RESTORE, which use Redis' serialization format so that migration tools can move keys
  * between servers.
  */
+
 import { CodecError } from '../../base/byte-reader.ts';
 import { ownedCopy } from '../../base/bytes.ts';
 import { notAnInteger, RedisError } from '../../base/errors.ts';
@@ -48,8 +49,7 @@ function withStringFallback(handler: Handler): Handler {
   return atomicHandler(handler, firstKey, handler, { isForwardable: true });
 }
 
-function requireTransaction(call: CommandContext, key: Buffer, command: string): void {
-  call.deps.cluster.members.requireAll('collections', `${command} of non-string keys`);
+function requireTransaction(call: CommandContext, key: Buffer): void {
   if (call.txn !== undefined) return;
   throwCrossShardError(call, [{ db: call.session.db, key }], noCommonOwnerError('command'));
 }
@@ -58,7 +58,7 @@ const dump: Handler = (call, args) => {
   const key = argument(args, 1);
   return andThen(lookUpAny(call, key), (current) => {
     if (current === undefined) return null;
-    if (collectionKindOf(current) !== undefined) requireTransaction(call, key, 'DUMP');
+    if (collectionKindOf(current) !== undefined) requireTransaction(call, key);
     const elements = call.txn && anyElementsOf(call, key);
     if (elements === undefined) return encodeDump({ type: 'string', bytes: current.bytes });
     return encodeDump(toRdbCollection(call, elements), call.deps.health.heartbeat);
@@ -101,8 +101,7 @@ const restore: Handler = (call, args) => {
     if (current !== undefined && !replace) throw new RedisError(busyKey);
     const expireAtMs = parseExpiry(call, argument(args, 2), isAbsolute);
     const payload = argument(args, 3);
-    const isLarge =
-      payload.length > maxSyncPayloadBytes && shouldUseSnapshot(call.deps, payload.length);
+    const isLarge = payload.length > maxSyncPayloadBytes && shouldUseSnapshot(payload.length);
     const value =
       isLarge && call.txn
         ? prepareLargePayload(call, call.txn, key, payload)
@@ -180,7 +179,7 @@ function write(
       return ok;
     });
   }
-  requireTransaction(call, key, 'RESTORE');
+  requireTransaction(call, key);
   return andThen(restoreElements(call, key, value), () => {
     if (expireAtMs === 0) return ok;
     const change = { kind: 'expire', expireAtMs, condition: noExpireCondition } as const;

@@ -1,4 +1,5 @@
 /** DYN.LOAD: imports a dump or an append-only file. */
+
 import { RedisError } from '../../base/errors.ts';
 import type { UnsupportedKey } from '../../redis/rdb/dump-file.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
@@ -52,7 +53,6 @@ async function load(
 ): Promise<Reply> {
   const options = readOptions(args);
   const { deps } = call;
-  deps.cluster.members.requireAll('collections', 'DYN.LOAD');
   try {
     const source = await selectSource({ ...deps, aof }, options.choice);
     deps.system.log.notice('DYN.LOAD started', { files: source.paths });

@@ -3,6 +3,7 @@
  * (redis/rdb/dump-file.ts). Clients are served meanwhile, so the dump is not a point-in-time
  * snapshot: each key is captured at some moment during the save.
  */
+
 import { assert } from '../../base/assert.ts';
 import { RedisError } from '../../base/errors.ts';
 import { andThen } from '../../base/maybe-promise.ts';
@@ -35,7 +36,6 @@ const bgsave: Handler = (call, args) => {
   const options = new OptionReader(args, 1);
   if (!options.done && !options.take('schedule')) options.reject();
   if (!options.done) options.reject();
-  call.deps.cluster.members.requireAll('collections', 'SAVE');
   call.deps.disk.saves.requireIdle();
   if (call.txn !== undefined) {
     // The dump must include the writes of the enclosing transaction.
@@ -60,10 +60,9 @@ export async function saveAndLog(call: CommandContext): Promise<boolean> {
   }
 }
 
-/** Throws at once if this node refuses reads, or members cannot run DUMP in a transaction. */
+/** Throws at once if this node refuses reads. */
 function write(call: CommandContext): Promise<void> {
   const { deps } = call;
-  deps.cluster.members.requireAll('collections', 'SAVE');
   const refusal = deps.health.refusal();
   if (refusal?.scope === 'everything') throw new RedisError(refusal.text);
   return deps.disk.saves.run(deps.settings.text('dbfilename'), {

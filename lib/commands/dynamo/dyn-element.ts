@@ -2,6 +2,7 @@
  * The `key FIELD name` form of DYN.GET and DYN.EXPLAIN, which inspects one element of a collection.
  * No context is returned, because a write to an element always supersedes all its siblings.
  */
+
 import { fromMapKey, mapKey, ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
@@ -57,44 +58,26 @@ function kindOf(current: VisibleValue | undefined): ElementKind {
   throw new RedisError('WRONGTYPE the key holds a string, which has no elements; omit FIELD');
 }
 
-/**
- * Requires all members to support FIELD, because any of them may run the request or look up the
- * element.
- */
-function requireFieldSupport<T>(
-  run: (call: CommandContext, args: readonly Buffer[]) => T,
-): typeof run {
-  return (call, args) => {
-    const command = argument(args, 0).toString().toUpperCase();
-    call.deps.cluster.members.requireAll('fields', `${command} with FIELD`);
-    return run(call, args);
-  };
-}
-
-export const getElement: Handler = requireFieldSupport(
-  atomicOnFirstKey((call, args) => {
-    const key = argument(args, 1);
-    return andThen(call.coordinator.read(call.session.db, key), (current) => {
-      const elements = elementsToRead(call, key, kindOf(current));
-      const { nameOf, toReply } = formats[elements.kind];
-      const name = nameOf(argument(args, 3), elements);
-      if (name === undefined) return [null, []];
-      return [null, elements.siblings(name).map((value) => toReply(value, name))];
-    });
-  }),
-);
+export const getElement: Handler = atomicOnFirstKey((call, args) => {
+  const key = argument(args, 1);
+  return andThen(call.coordinator.read(call.session.db, key), (current) => {
+    const elements = elementsToRead(call, key, kindOf(current));
+    const { nameOf, toReply } = formats[elements.kind];
+    const name = nameOf(argument(args, 3), elements);
+    if (name === undefined) return [null, []];
+    return [null, elements.siblings(name).map((value) => toReply(value, name))];
+  });
+});
 
 /** Reads the key's type with R = 1, so that the command works while other owners are down. */
-export const explainElement: (
-  call: CommandContext,
+export function explainElement(
+  { coordinator, session: { db } }: CommandContext,
   args: readonly Buffer[],
-) => MaybePromise<KeyExplanation> = requireFieldSupport(
-  ({ coordinator, session: { db } }, args) => {
-    const [key, word] = [ownedCopy(argument(args, 1)), ownedCopy(argument(args, 3))];
-    return andThen(coordinator.read(db, key, { r: 1 }), (current) => {
-      const kind = kindOf(current);
-      const name = fromMapKey(formats[kind].nameOf(word) ?? '');
-      return coordinator.explain(db, key, { kind, name });
-    });
-  },
-);
+): MaybePromise<KeyExplanation> {
+  const [key, word] = [ownedCopy(argument(args, 1)), ownedCopy(argument(args, 3))];
+  return andThen(coordinator.read(db, key, { r: 1 }), (current) => {
+    const kind = kindOf(current);
+    const name = fromMapKey(formats[kind].nameOf(word) ?? '');
+    return coordinator.explain(db, key, { kind, name });
+  });
+}

@@ -87,7 +87,7 @@ export class RemoteBatch<T> implements RemoteTransaction<T> {
     const batch = this.#batch();
     const { watched, commands, mayStop, isCounted } = batch;
     const rules = rulesForScripts(call, batch);
-    const reportsReads = prepareTracking(call, commands, isCounted === true);
+    const reportsReads = needsReadReport(call, commands, isCounted === true);
     if (reportsReads) this.#watch ??= notifier.caches.watch(session, result);
     for (const args of commands) {
       const entry = canonicalCommands.find(args);
@@ -115,38 +115,20 @@ export class RemoteBatch<T> implements RemoteTransaction<T> {
   }
 }
 
-/**
- * Returns the ACL rules to send with a restricted user's scripts. Throws if any member is too old
- * to enforce them.
- */
+/** Returns the ACL rules to send with a restricted user's scripts. */
 function rulesForScripts(
-  { canonicalCommands, deps, session }: CommandContext,
+  { canonicalCommands, session }: CommandContext,
   batch: Batch,
 ): string | undefined {
   const { user } = session;
   if (user?.restrictions === undefined) return undefined;
   if (!batch.commands.some((args) => canonicalCommands.find(args)?.isScript)) return undefined;
-  deps.cluster.members.requireAll('users', 'a script run by a restricted user');
-  if (user.restrictions.selectors.some(({ databases }) => databases !== 'all')) {
-    deps.cluster.members.requireAll('database-acls', 'a script run by a user with a db= rule');
-  }
-  // Members without that capability also mistake byte 0xA0 in a selector for a space.
-  if (user.restrictions.selectors.length > 1 && user.permissions.includes('\xa0')) {
-    deps.cluster.members.requireAll(
-      'database-acls',
-      'a script run by a user with non-ASCII selectors',
-    );
-  }
   return user.permissions;
 }
 
 export function encodeResponse({ deps, session }: CommandContext, reply: Reply): Buffer {
   const { unackedPops = [] } = session;
-  const encoded = encodeReply(
-    reply,
-    deps.health.heartbeat,
-    deps.cluster.members.allSupport('repeated-values'),
-  );
+  const encoded = encodeReply(reply, deps.health.heartbeat, true);
   const readKeys = session.caching?.collected;
   if (unackedPops.length === 0 && readKeys === undefined) return encoded;
   const writer = new ByteWriter(encoded.length + initialBufferBytes).bytes(encoded);
@@ -236,12 +218,9 @@ function readList<T>(reader: ByteReader, readOne: () => T): T[] {
 // Client-side caching for scripts and transactions that another node executes. Only that node knows
 // which keys were read, so it lists them in its reply, and the client's node tracks them.
 
-/**
- * Returns true if the executing node has to report the keys that it reads. Older members cannot, so
- * during an upgrade the declared keys are tracked instead.
- */
-function prepareTracking(
-  { session, canonicalCommands, notifier, deps }: CommandContext,
+/** Returns true if the executing node has to report the keys that it reads. */
+function needsReadReport(
+  { session, canonicalCommands }: CommandContext,
   commands: readonly (readonly Buffer[])[],
   isCounted: boolean,
 ): boolean {
@@ -251,8 +230,7 @@ function prepareTracking(
     if (entry === undefined) continue;
     // A command that this node counts has had its keys tracked by `CommandEntry.run`.
     if (!entry.isScript && (isCounted || !entry.row.flags.includes('readonly'))) continue;
-    if (deps.cluster.members.allSupport('read-reports')) return true;
-    notifier.caches.trackReads(session, entry.keysOf(args));
+    return true;
   }
   return false;
 }

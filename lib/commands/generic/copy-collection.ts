@@ -2,6 +2,7 @@
  * Copies a collection to another key for COPY, RENAME and MOVE. Large collections are written as a
  * snapshot ahead of the commit (commands/collections/snapshot-writes.ts).
  */
+
 import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
 import type { Update } from '../../model/strings/update.ts';
 import { noExpireCondition } from '../../model/strings/update.ts';
@@ -81,11 +82,7 @@ function copyAsSnapshot(
 ): boolean {
   const txn = currentTransaction(call);
   const name = `copy of ${databaseKeyId(from.db, from.key)} to ${databaseKeyId(to.db, to.key)}`;
-  for (
-    let left = shouldUseSnapshot(call.deps, source.size) ? attemptsFor(source) : 0;
-    left > 0;
-    left -= 1
-  ) {
+  for (let left = shouldUseSnapshot(source.size) ? attemptsFor(source) : 0; left > 0; left -= 1) {
     const { copy, fill } = txn.memoize(name, async () => {
       const fill = target.newSnapshotId();
       const copy = source.copyFor(target);

@@ -3,6 +3,7 @@
  * position in the storage order of keys, so a key that exists throughout a scan is never skipped.
  * SCAN and KEYS read in pages and yield to other clients between pages.
  */
+
 import { mapKey, ownedCopy } from '../../base/bytes.ts';
 import { matchesScanPattern } from '../../base/glob.ts';
 import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
@@ -44,7 +45,7 @@ const borrowing = { borrows: true } as const;
 const matchAll: Buffer = Buffer.from('*');
 
 const scan: Handler = (call, args) => {
-  const position = positionOf(call, parseScanCursor(argument(args, 1)));
+  const position = positionOf(parseScanCursor(argument(args, 1)));
   const options = new OptionReader(args, 2);
   let pattern = matchAll;
   let count = defaultScanCount;
@@ -62,7 +63,7 @@ const scan: Handler = (call, args) => {
   const start = (): MaybePromise<KeyScanPage> => scanMatching(call, position, size, pattern);
   return andThen(txn === undefined ? start() : txn.once(start), ({ cursor: next, keys }) => {
     const result = type === undefined ? keys : filterByType(call, keys, type);
-    return andThen(result, (chosen) => [cursorOf(call, next).toString(), chosen]);
+    return andThen(result, (chosen) => [(next / step).toString(), chosen]);
   });
 };
 
@@ -74,18 +75,11 @@ function nextPageSize(txn: Transaction, count: number): number {
 }
 
 /**
- * Divides the position by `scanCursorStep` so that the cursor fits into a 32-bit integer. Raw
- * positions are used until all members support this, because a client may request its next page
- * from any node.
+ * A cursor is a position divided by `scanCursorStep`, so that it fits into a 32-bit integer. Larger
+ * values are raw positions, which 0.2.0 issues until it knows the capabilities of its peers.
  */
-function cursorOf({ deps }: CommandContext, position: bigint): bigint {
-  return deps.cluster.members.allSupport('cursors') ? position / step : position;
-}
-
-/** A cursor beyond the scaled range is a raw position issued by an older release. */
-function positionOf({ deps }: CommandContext, cursor: bigint): bigint {
-  const isStep = cursor < positionEnd / step && deps.cluster.members.allSupport('cursors');
-  return isStep ? cursor * step : cursor;
+function positionOf(cursor: bigint): bigint {
+  return cursor < positionEnd / step ? cursor * step : cursor;
 }
 
 /**

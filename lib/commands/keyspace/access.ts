@@ -213,15 +213,6 @@ export function deleteKey(
 
 const plainDeletion: Deletion = { kind: 'delete' };
 
-/**
- * Returns the option that makes an update reject non-string keys. It is omitted while older
- * members, which do not understand it, are in the ring. That is safe because such a ring holds only
- * strings.
- */
-export function stringsOnly({ deps }: CommandContext): { readonly onlyString?: true } {
-  return deps.cluster.members.allSupport('collections') ? { onlyString: true } : {};
-}
-
 /** Counts a read result as a keyspace hit or miss, and returns it unchanged. */
 export function countHitOrMiss(
   statistics: Statistics,

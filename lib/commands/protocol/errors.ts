@@ -83,7 +83,7 @@ function truncate(text: Buffer | undefined): string {
   return text?.subarray(0, maxQuotedBytes).toString() ?? '';
 }
 
-export const corruptRecordError =
+const corruptRecordError =
   'UNAVAILABLE need 1 replica, 0 usable: the record is corrupt on this node';
 
 const storeErrorTexts: { readonly [code in StoreErrorCode]: (reason: string) => string } = {

@@ -3,6 +3,7 @@
  * (`model/strings/`), which the key's coordinator applies. A handler only parses the arguments,
  * submits the update and builds the reply from the old and new state.
  */
+
 import { andThen, mapResult } from '../../base/maybe-promise.ts';
 import type { Update } from '../../model/strings/update.ts';
 import { noExpireCondition } from '../../model/strings/update.ts';
@@ -15,7 +16,6 @@ import {
   deleteKey,
   notifyIfMissing,
   readValue,
-  stringsOnly,
   updateKey,
 } from '../keyspace/access.ts';
 import type { AccessPath } from '../metadata/command-metadata.ts';
@@ -168,7 +168,7 @@ const getset: Handler = (call, args) =>
   );
 
 const getdel: Handler = (call, args) => {
-  const deletion = { kind: 'delete', ...stringsOnly(call) } as const;
+  const deletion = { kind: 'delete', onlyString: true } as const;
   const key = argument(args, 1);
   const removed = countHitOrMiss(call.statistics, deleteKey(call, key, deletion));
   return andThen(notifyIfMissing(call, key, removed), bytesOrNull);
@@ -180,15 +180,14 @@ const getex: Handler = (call, args) => {
   let expiry: ExpiryOption | 'persist' | undefined;
   while (!options.done) expiry = parseExpiryOption(options, expiry, 'persist', 'persist');
   if (expiry === undefined) return andThen(readValue(call, key), bytesOrNull);
-  const only = stringsOnly(call);
   const change: Update =
     expiry === 'persist'
-      ? { kind: 'persist', ...only }
+      ? { kind: 'persist', onlyString: true }
       : {
           kind: 'expire',
           expireAtMs: resolveExpiry(call, expiry, 'getex'),
           condition: noExpireCondition,
-          ...only,
+          onlyString: true,
         };
   const done = updateKey(call, key, change);
   if (!call.notifier.isActive) return mapResult(done, oldValueReply(call));

@@ -6,21 +6,27 @@
 import { RedisError } from '../../base/errors.ts';
 import type { DatabaseKey } from '../../replication/transactions/transaction.ts';
 import type { CommandContext, Handler, QueuedCommand } from '../core/command.ts';
-import { isLegacyCommand } from '../forwarding/legacy-commands.ts';
-import { argument } from '../protocol/arguments.ts';
 
 const ownersDownError = 'CLUSTERDOWN need 1 node that owns all keys, 0 reachable';
 const contextTrackingError =
   'ERR with DYN.CONTEXT TRACK on, this command must be sent to an owner of its keys';
 
+/** The commands that can operate on strings without a transaction on an owner. */
+const standaloneCommands: ReadonlySet<string> = new Set(
+  [
+    'get set setnx setex psetex getset getdel getex mget mset msetnx incr decr incrby decrby',
+    'incrbyfloat append strlen getrange substr setrange lcs setbit getbit bitcount bitpos',
+    'del unlink exists touch type expire pexpire expireat pexpireat ttl pttl expiretime',
+    'pexpiretime persist rename renamenx copy move object memory dyn.get dyn.put dyn.del',
+    'dyn.explain',
+  ].flatMap((names) => names.split(' ')),
+);
+
 export function noCommonOwnerError(what: 'command' | 'function' | 'script'): string {
   return `CROSSSLOT no node owns all keys of this ${what}: use the same {hash tag} in their names`;
 }
 
-/**
- * Throws the appropriate error. `text` is used if the keys have no common owner, or if some members
- * are too old to run transactions.
- */
+/** Throws the appropriate error. `text` is used if the keys have no common owner. */
 export function throwCrossShardError(
   { deps, session }: CommandContext,
   keys: readonly DatabaseKey[],
@@ -29,9 +35,7 @@ export function throwCrossShardError(
   const names = keys.map(({ key }) => key);
   const isRemote = typeof deps.keyspace.transactions.nodeFor(session.db, names) === 'object';
   if (session.contexts !== undefined && isRemote) throw new RedisError(contextTrackingError);
-  const areDown =
-    deps.cluster.members.allSupport('transactions') &&
-    deps.keyspace.transactions.haveCommonOwner(keys);
+  const areDown = deps.keyspace.transactions.haveCommonOwner(keys);
   throw new RedisError(areDown ? ownersDownError : text);
 }
 
@@ -41,17 +45,14 @@ export function throwCrossShardError(
  */
 export function requireLiveOwners(call: CommandContext, queue: readonly QueuedCommand[]): void {
   for (const command of queue) {
-    const keys = isLegacyCommand(command) ? [] : command.entry.keysOf(command.args);
+    const [name = ''] = command.entry.fullName.split('|');
+    const keys = standaloneCommands.has(name) ? [] : command.entry.keysOf(command.args);
     if (anyKeyLacksLiveOwner(call, keys)) throw new RedisError(ownersDownError);
   }
 }
 
-/**
- * True if all owners of any of the keys are down. Always false if the ring does not support
- * transactions.
- */
+/** True if all owners of any of the keys are down. */
 function anyKeyLacksLiveOwner({ deps, session }: CommandContext, keys: readonly Buffer[]): boolean {
-  if (!deps.cluster.members.allSupport('transactions')) return false;
   return keys.some(
     (key) => deps.keyspace.transactions.nodeFor(session.db, [key]) === 'cross-shard',
   );
@@ -63,10 +64,6 @@ export function createCrossShardRejection(
   text: string,
 ): Handler {
   return (call, args) => {
-    call.deps.cluster.members.requireAll(
-      'transactions',
-      argument(args, 0).toString().toUpperCase(),
-    );
     const { db } = call.session;
     const keys = keysOf(args).map((key) => ({ db, key }));
     return throwCrossShardError(call, keys, text);

@@ -1,9 +1,9 @@
 /**
  * Key versions for WATCH and for caching clients. A version is a string token that changes whenever
  * the key or one of its elements is written or expires. The version of a collection is
- * `vector siblings visible size|element dots|content stamp`. Release 52c81810 omits and ignores the
- * stamp.
+ * `vector siblings visible size|element dots|content stamp`.
  */
+
 import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';

@@ -14,7 +14,6 @@ import { logAclDenial } from '../acl/denials.ts';
 import { checkExecPermissions, execDenialMessage } from '../acl/permissions.ts';
 import type { Command, CommandContext, QueuedCommand } from '../core/command.ts';
 import { isExecutable } from '../core/command.ts';
-import { requireMembersSupport } from '../forwarding/legacy-commands.ts';
 import { readEach } from '../keyspace/fan-out.ts';
 import { execAbortError } from '../protocol/errors.ts';
 import { withMessagesDeferred } from '../pubsub/subscription-state.ts';
@@ -82,7 +81,6 @@ function exec(call: CommandContext): MaybePromise<Reply> {
   resetMultiState(session);
   if (queueFailed) throw new RedisError(execAbortError);
   assert(queue.every(isExecutable), 'queued commands must come from a command index');
-  requireMembersSupport(call.deps.cluster, queue);
   const run = (allowed: readonly QueuedCommand[]): MaybePromise<Reply> => {
     if (!allowed.some(changesSubscriptions)) return runExec(call, watched, allowed);
     return withMessagesDeferred(call, () => runExec(call, watched, allowed));

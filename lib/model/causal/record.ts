@@ -13,9 +13,10 @@
  *
  * Invariant, asserted after every operation: the vector is sorted by actor without duplicates, and
  * the siblings are sorted by dot, unique, and covered by the record's own vector. An actor is
- * removed from a vector only after all owners have agreed to prune it (`pruneRecord`). Sources:
+ * removed from a vector only after all owners have agreed to prune it (`pruneDots`). Sources:
  * Preguica et al. (arXiv 1011.5808), dvvset.erl, riak_object.erl.
  */
+
 import { assert } from '../../base/assert.ts';
 import { maxU48 } from '../../base/bytes.ts';
 import type { Timestamp } from './hybrid-clock.ts';
@@ -136,18 +137,6 @@ export function replaceSibling(record: Record, oldDot: Dot, sibling: Sibling): R
     vv: withDot(record.vv, sibling.dot),
     siblings: withSibling(others, sibling),
   });
-}
-
-/**
- * Prunes the actors that have no sibling from the version vector. This is safe only if every owner
- * holds exactly this record and no older copy exists, because merging an older copy would resurrect
- * its values.
- */
-export function pruneRecord(record: Record): Record {
-  const { vv, siblings } = record;
-  if (overridesChunk(record)) return record;
-  const actors = new Set(siblings.map(({ dot }) => dot.actor));
-  return assertValid({ vv: vv.filter(({ actor }) => actors.has(actor)), siblings });
 }
 
 /** Returns the version vector entries of the actors that no longer have a sibling in the record. */

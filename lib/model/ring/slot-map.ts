@@ -7,6 +7,7 @@
  *
  * Invariant: the runs are ascending and cover every slot exactly once. Slot maps are immutable.
  */
+
 import { assert } from '../../base/assert.ts';
 import type { ClientEndpoint } from './client-endpoint.ts';
 import type { Layout } from './layout.ts';
@@ -20,7 +21,7 @@ export interface SlotMapMember {
   readonly host: string;
   readonly port: number;
   readonly peerPort: number;
-  /** Absent if the member runs an older version or has not been heard from. */
+  /** Absent if the member has not been heard from. */
   readonly announced?: ClientEndpoint;
   readonly state: 'up' | 'suspect' | 'down' | 'joining' | 'leaving';
 }

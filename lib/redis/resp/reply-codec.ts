@@ -17,6 +17,7 @@
  *
  * Nesting is limited to `maxReplyDepth`, so that no input can overflow the stack.
  */
+
 import { AssertionFailure } from '../../base/assert.ts';
 import { ByteReader, CodecError } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
@@ -68,7 +69,6 @@ const codes = {
   pairs: 15,
   decimal: 16,
   grouped: 17,
-  /** Older members cannot decode this, and tell their client that the outcome is uncertain. */
   oversized: 18,
   indexed: 19,
   repeated: 20,
@@ -125,7 +125,7 @@ const minSearchedBytes = 1024 * 1024;
 /** Reserved memory costs nothing until it is written, but a Buffer has a maximum length. */
 const maxReservedBytes = 1024 ** 3;
 
-/** `sharesValues` requires a receiver that knows the codes `indexed` and `repeated`. */
+/** With `sharesValues`, repeated values in a large reply are encoded once. */
 export function encodeReply(
   reply: Reply,
   heartbeat: () => void = noop,

@@ -25,8 +25,6 @@ export interface AntiEntropyRing {
   /** Returns the partitions that both this node and `peer` own, in ascending order. */
   sharedWith(peer: PeerId): readonly number[];
   isUp(peer: PeerId): boolean;
-  /** True if the peer can compare large leaves in segments. */
-  supportsSegments(peer: PeerId): boolean;
 }
 
 export interface AntiEntropyDeps {

@@ -3,6 +3,7 @@
  * at a time; otherwise two peers could both find it out of date and send it the same records. A
  * rejected peer retries later.
  */
+
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -92,10 +93,10 @@ export class ExchangeService {
         ),
       );
     });
-    this.#handle(antiEntropyKinds.records, (body, from) => {
+    this.#handle(antiEntropyKinds.records, (body) => {
       const { version, leaves } = decodeLeafRequest(body, leavesPerRequest);
       this.#checkReady(version);
-      return this.#summarizeLeaves(leaves, ring.supportsSegments(from));
+      return this.#summarizeLeaves(leaves);
     });
     this.#handle(antiEntropyKinds.leafSegment, (body) => {
       const request = decodeLeafSegmentRequest(body);
@@ -104,12 +105,12 @@ export class ExchangeService {
     });
   }
 
-  async #summarizeLeaves(leaves: readonly number[], useSegments: boolean): Promise<Buffer> {
+  async #summarizeLeaves(leaves: readonly number[]): Promise<Buffer> {
     const { background, reader, repair } = this.#deps;
     const writer = new ByteWriter(4096);
     for (const leaf of leaves) {
       await background.slice();
-      const records = await (useSegments ? reader.readSmall(leaf) : reader.read(leaf));
+      const records = await reader.readSmall(leaf);
       for (const recordKey of records?.corrupt ?? []) void repair(recordKey);
       if (records === undefined) writeLargeLeafMarker(writer);
       else writeLeafSummary(writer, summarizeRecords(records));

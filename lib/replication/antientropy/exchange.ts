@@ -8,6 +8,7 @@
  * may still be in flight are skipped. A dead record that only one side has may be in the middle of
  * being purged, so it is sent only if the next exchange finds the same difference.
  */
+
 import { CodecError } from '../../base/byte-reader.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
 import { hash64Equals } from '../../base/keyed-hash.ts';
@@ -168,14 +169,13 @@ export class AntiEntropyExchange {
     summaries: readonly (readonly RecordSummary[] | undefined)[],
     previouslyDeferred: ReadonlyMap<string, string>,
   ): Promise<void> {
-    const { background, reader, ring } = this.#deps;
-    const useSegments = ring.supportsSegments(this.#peer);
+    const { background, reader } = this.#deps;
     const toSync: RecordKey[] = [];
     for (const [at, summary] of summaries.entries()) {
       const leaf = leaves[at];
       if (leaf === undefined) continue;
       await background.slice();
-      const ours = await (useSegments ? reader.readSmall(leaf) : reader.read(leaf));
+      const ours = await reader.readSmall(leaf);
       if (ours === undefined || summary === undefined)
         await this.#reconcileLargeLeaf(version, leaf, previouslyDeferred);
       else toSync.push(...(await this.#findRecordsToSync(ours, summary, previouslyDeferred)));

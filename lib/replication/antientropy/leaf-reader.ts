@@ -3,6 +3,7 @@
  * in passing. If the row hashes do not XOR to the leaf hash, the leaf is corrected. This happens
  * after a corrupt record is replaced, because its old hash was unknown.
  */
+
 import type { Hash64 } from '../../base/keyed-hash.ts';
 import { hash64Equals } from '../../base/keyed-hash.ts';
 import type { Clock } from '../../base/runtime/interfaces.ts';
@@ -46,7 +47,7 @@ const rowsPerRead = 256;
  * Leaves with more rows are compared in segments of this size. All elements of a collection share a
  * leaf, and loading a million of them would exhaust memory on both nodes.
  */
-export const segmentRows = 5000;
+const segmentRows = 5000;
 /** A write older than this is no longer in flight, so an owner that lacks it needs a repair. */
 const freshMs = 2000;
 
@@ -65,14 +66,7 @@ export class LeafReader {
     this.#clock = clock;
   }
 
-  async read(leaf: number): Promise<LeafRecords> {
-    const before = this.#trees.leaf(leaf);
-    const records = await this.readSegment(leafKeyRange(leaf), Number.POSITIVE_INFINITY);
-    await this.verifyLeaf(leaf, before, xorAll(records.entries));
-    return records;
-  }
-
-  /** Like `read`, but returns undefined if the leaf does not fit in one segment. */
+  /** Reads and verifies a leaf. Returns undefined if it does not fit in one segment. */
   async readSmall(leaf: number): Promise<LeafRecords | undefined> {
     const before = this.#trees.leaf(leaf);
     const range = leafKeyRange(leaf);
@@ -83,13 +77,13 @@ export class LeafReader {
   }
 
   /** Reads records from the start of `range`, up to the row limit. */
-  async readSegment(range: KeyRange, maxRows: number = segmentRows): Promise<LeafSegment> {
+  async readSegment(range: KeyRange): Promise<LeafSegment> {
     const entries: LeafEntry[] = [];
     const corrupt: RecordKey[] = [];
     const nowMs = this.#clock.wallMs();
     const end = await this.#forEachRow(
       this.#store.cursor(range),
-      maxRows,
+      segmentRows,
       ({ key, value }, hash) => {
         const recordKey = parseRecordKey(key);
         if (hash === undefined) corrupt.push(recordKey);

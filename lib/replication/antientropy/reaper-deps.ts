@@ -1,4 +1,5 @@
 /** The dependencies of the tombstone reaper. They are assembled in `anti-entropy-tasks.ts`. */
+
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { BackgroundThrottle } from '../../base/runtime/admission-controller.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
@@ -19,10 +20,6 @@ export interface ReaperRing {
   readonly isLayoutStable: boolean;
   /** True if the layout is stable and all `holders` are up. */
   readonly isHealthy: boolean;
-  /** True if all members support the `trim` action (reaper-messages.ts). */
-  readonly canTrim: boolean;
-  /** True if all members support the `strays` request (peer-kinds.ts). */
-  readonly canReportStrays: boolean;
   /** The owners in preference order. */
   ownersOf(slot: number): readonly PeerId[];
 }

@@ -10,6 +10,7 @@
  *   confirmLeaves  varint version | varint n | n times (varint leaf | hash)
  *                  -> n times u8: 1 = the leaf hash matches and its records are on disk
  */
+
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
@@ -23,7 +24,7 @@ import { readHash64, writeHash64 } from './sync-messages.ts';
  * The actions that owners can agree on for a record. Part of the wire format: append only.
  *
  *   reap   purge a dead record on all owners
- *   prune  drop all actors without a sibling unless the record changed; sent by release 5394cea
+ *   prune  retired and ignored
  *   leave  drop the copy on a node that no longer owns the record
  *   trim   drop the given actors from the version vector, regardless of concurrent writes
  *   end    make the key of an expired collection cover the given writes to its elements

@@ -1,4 +1,5 @@
 /** The responder side of the tombstone purge protocol (reaper.ts). */
+
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError, StoreError } from '../../base/errors.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
@@ -156,11 +157,11 @@ export class ReaperService {
     await this.#slice();
     const purgeOne = async (entry: PurgeEntry): Promise<void> => {
       const { recordKey, action, seen } = entry;
+      if (action === 'prune') return;
       const isUnchanged = (row: Buffer): boolean =>
         hash64Equals(this.hashRow(recordKey, row), entry) && this.#isEligible(action, row);
       if (action === 'trim')
         await replica.maintenance.pruneActors(recordKey, seen ?? emptyVersionVector, graceMs);
-      else if (action === 'prune') await replica.maintenance.prune(recordKey, isUnchanged);
       else if (action === 'end')
         await replica.maintenance.cover(recordKey, seen ?? emptyVersionVector, isUnchanged);
       // An element may have arrived since. Purging the tombstone that covers it would resurrect it.

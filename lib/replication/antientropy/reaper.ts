@@ -231,7 +231,6 @@ export class Reaper {
   /** Returns records with long version vectors, along with the actors that can be trimmed. */
   async #findTrimCandidates(): Promise<readonly PurgeCandidate[]> {
     const { ring, replica } = this.#deps;
-    if (!ring.canTrim) return [];
     const records = replica.pruneCandidates.take(trimsPerRound, actorIdleMs, this.#revisitMs);
     const own = records.filter(({ recordKey }) => ring.ownersOf(recordKey.slot)[0] === ring.self);
     const found = await Promise.all(
@@ -278,7 +277,7 @@ export class Reaper {
   #groupOf({ recordKey, hasNoHistory, action }: PurgeCandidate): CandidateGroup {
     const { ring } = this.#deps;
     const owners = ring.ownersOf(recordKey.slot).toSorted();
-    const skipsGrace = (hasNoHistory || action === 'end') && ring.canReportStrays;
+    const skipsGrace = hasNoHistory || action === 'end';
     const name = `${owners.join()} ${skipsGrace}`;
     const existing = this.#candidates.get(name);
     if (existing !== undefined) return existing;

@@ -5,6 +5,7 @@
  *   request   a slot bitmap (`SlotSet`)
  *   response  u8 flags | each slot's hash as two i32, omitted while the trees are rebuilding
  */
+
 import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { SlotSet, slotSetBytes } from '../../model/ring/slot-set.ts';
@@ -69,10 +70,7 @@ export function encodeLocalSlotHashes({ hints, trees }: SlotHashDeps, request: B
   return response;
 }
 
-/**
- * True if every live member reports that it has no hints that counted toward W. Older releases
- * cannot report this.
- */
+/** True if every live member reports that it has no hints that counted toward W. */
 async function areHintsDelivered(deps: PeerCallDeps & SlotHashDeps): Promise<boolean> {
   const { ring } = deps;
   const responses = await querySlotHashes(deps, []);

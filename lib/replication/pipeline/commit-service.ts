@@ -37,7 +37,7 @@ export function storeCommits(
 }
 
 /** Resolves with the `commitStatus` of each transaction. */
-export function storeTransactions(
+function storeTransactions(
   deps: CommitServiceDeps,
   from: PeerId,
   transactions: readonly CommittedTransaction[],

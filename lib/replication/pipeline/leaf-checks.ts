@@ -32,7 +32,7 @@ export interface LeafCheckDeps extends RequestBatcherDeps {
   readonly trees: SlotHashes;
 }
 
-export const leafStatus = { same: 0, different: 1, unknown: 2 } as const;
+const leafStatus = { same: 0, different: 1, unknown: 2 } as const;
 
 export interface LeafCheckListener {
   /** Called once per check. `isCurrent` is false if a peer may hold writes that this node lacks. */

@@ -169,12 +169,6 @@ function createReaperRing(
         isLayoutStable() && holders().every((id) => ring.status(ring.numberOf(id) ?? -1) === 'up')
       );
     },
-    get canTrim() {
-      return ring.allSupport('trim');
-    },
-    get canReportStrays() {
-      return ring.allSupport('strays');
-    },
     ownersOf: (slot) => ring.ownersOf(slot).map((member) => ring.idOf(member)),
   };
 }
@@ -222,11 +216,6 @@ class SharedPartitions implements AntiEntropyRing {
   isUp(peer: PeerId): boolean {
     const member = this.#ring.numberOf(peer);
     return member !== undefined && this.#ring.status(member) === 'up';
-  }
-
-  supportsSegments(peer: PeerId): boolean {
-    const member = this.#ring.numberOf(peer);
-    return member !== undefined && this.#ring.supports(member, 'stretches');
   }
 
   get #self(): PeerId {

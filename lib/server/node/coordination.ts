@@ -24,7 +24,6 @@ import type { MerkleTrees } from '../../replication/antientropy/merkle-trees.ts'
 import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
 import { keysInSlot, MasterSlots } from '../../replication/coordinator/master-slots.ts';
 import { DataMovement } from '../../replication/handoff/data-movement.ts';
-import { createLegacyTransport } from '../../replication/legacy/legacy-transport.ts';
 import type { RunCommands } from '../../replication/pipeline/forward-service.ts';
 import {
   type KnownScripts,
@@ -47,6 +46,7 @@ import { logRingSizeWarnings } from './ring-size-warnings.ts';
 import { ringStatus } from './ring-status.ts';
 import { RingTime } from './ring-time.ts';
 import { ServingGuard } from './serving-guard.ts';
+import { startupRefusal } from './version-guard.ts';
 
 interface CoordinationDeps {
   readonly system: System;
@@ -132,11 +132,7 @@ export class Coordination {
       isWiping: () => this.#movement.isWiping,
     });
     this.slotMaps = new SlotMapCache(ring, endpoints);
-    const legacyTransport = createLegacyTransport(components, ({ db, key }) =>
-      this.operations.nestedCoordinator.readRecord(db, key),
-    );
-    const operationDeps = { ...components, transport: legacyTransport };
-    this.operations = new Operations(operationDeps, {
+    this.operations = new Operations(components, {
       topology,
       ownSlots: slotCounts && new MasterSlots(this.slotMaps, slotCounts),
       checkPeer: (from, service) => this.servingGuard.check(from, service),
@@ -286,7 +282,7 @@ export class Coordination {
     ];
     logRingSizeWarnings(this.#components);
     await this.#waitForPeers();
-    const { refusal } = this.#components.versions;
+    const refusal = startupRefusal(this.#components.ring, this.#deps.connector);
     if (refusal !== undefined) throw new IdentityError(refusal);
     this.#movement.markDiskChecked();
     this.#time.initialize();
@@ -298,7 +294,6 @@ export class Coordination {
   async #reconcileDatabases(): Promise<void> {
     const before = this.#databases.current;
     await this.#databases.reconcile({
-      allCanGrow: () => this.#components.ring.allSupport('more-databases'),
       countKeys: (db) => this.operations.coordinator.counts(db, 'whole ring'),
     });
     if (this.#databases.current > before) this.membership.health.pingAll();
@@ -397,7 +392,7 @@ export class Coordination {
    * still be coordinating this node's keys.
    */
   #waitForPeers(): Promise<void> {
-    const { ring, system, versions } = this.#components;
+    const { ring, system } = this.#components;
     const silenceMs = getPeerSilenceMs(this.#deps);
     const endAtMs = system.clock.monotonicMs() + silenceMs;
     // A slow process connects late, so elapsed time alone proves little. Until a peer responds,
@@ -409,7 +404,8 @@ export class Coordination {
         const isAlone = ring.others.every((member) => ring.isDown(member));
         pollsLeft -= 1;
         const hasTimedOut = system.clock.monotonicMs() >= endAtMs && (!isAlone || pollsLeft < 0);
-        if ((isComplete && this.#time.isKnown) || hasTimedOut || versions.refusal) resolve();
+        const isRefused = startupRefusal(ring, this.#deps.connector) !== undefined;
+        if ((isComplete && this.#time.isKnown) || hasTimedOut || isRefused) resolve();
         else system.timers.after(pollIntervalMs, poll);
       };
       poll();

@@ -8,6 +8,7 @@
  *
  * Invariant: every database that holds keys can be selected.
  */
+
 import { RedisError, StoreError } from '../../base/errors.ts';
 import { type MaybePromise, noop } from '../../base/maybe-promise.ts';
 import type { Log, System } from '../../base/runtime/interfaces.ts';
@@ -61,8 +62,6 @@ function usedCount(store: Store, databases: number): number {
 }
 
 export interface RingQueries {
-  /** False while a member runs a version that would ignore flushes of added databases. */
-  allCanGrow(): boolean;
   /** Counts the keys of a database on all members. */
   countKeys(db: number): MaybePromise<{ readonly keys: number; readonly mayBeMore?: boolean }>;
 }
@@ -103,11 +102,6 @@ export class DatabaseCount {
     const used = usedCount(this.#node.store, this.current);
     const target = Math.max(this.#requested, used);
     if (target <= this.current) return;
-    if (!ring.allCanGrow()) {
-      this.#publish(Math.max(this.current, used));
-      this.#warnOnce('databases will be raised once all members run this version');
-      return;
-    }
     this.raiseTo(Math.min(target, functionsDb));
     if (target > functionsDb && !this.#isCountingFunctions) await this.#addLastDatabase(ring);
   }

@@ -17,7 +17,6 @@ import { DigestReads } from '../../replication/coordinator/reads/digest-reads.ts
 import { ElementReads } from '../../replication/coordinator/reads/element-reads.ts';
 import type { RingCoordinatorDeps } from '../../replication/coordinator/ring-coordinator.ts';
 import { RingCoordinator } from '../../replication/coordinator/ring-coordinator.ts';
-import { serveLegacyPeers } from '../../replication/legacy/legacy-service.ts';
 import { storeCommits } from '../../replication/pipeline/commit-service.ts';
 import { createPipeline } from '../../replication/pipeline/create-pipeline.ts';
 import type { RunCommands } from '../../replication/pipeline/forward-service.ts';
@@ -126,7 +125,6 @@ export class Operations {
     handle(pipelineKinds.forward, 'coordinate', (request) => forwards.handle(request));
     handle(pipelineKinds.checkLeaves, 'read', ({ body }) => answerLeafChecks(deps, body));
     handle(pipelineKinds.commit, 'keep', (request) => storeCommits(commits, request));
-    serveLegacyPeers({ ...deps, ...commits, pipeline: this.#pipeline, runCommands }, handle);
     new PeerService(deps, { checkAllowed: checkPeer }).start();
     this.#transactionService.start();
   }

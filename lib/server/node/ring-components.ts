@@ -49,7 +49,6 @@ import type { Config } from '../config/config.ts';
 import type { ClientEndpoints } from './client-endpoints.ts';
 import type { DatabaseCount } from './database-count.ts';
 import { minWriteQuorum, watchOperationSettings } from './ring-settings.ts';
-import { VersionGuard } from './version-guard.ts';
 
 export interface RingComponents extends RingCoordinatorDeps {
   readonly membership: Membership;
@@ -58,7 +57,6 @@ export interface RingComponents extends RingCoordinatorDeps {
   readonly lastMessages: FailedPeerDrain;
   readonly retirement: LayoutRetirement;
   readonly fullDisks: FullDisks;
-  readonly versions: VersionGuard;
 }
 
 interface RingComponentsDeps {
@@ -116,7 +114,6 @@ export async function createRingComponents(
     silenceMs: getPeerSilenceMs(deps),
     ping: () => late.pings?.body() ?? emptyBytes,
     onPing: (member, body, sentAfterMs) => late.pings?.receive(member, body, sentAfterMs),
-    beforePingReply: (id) => late.leadership?.yieldToLegacy(id),
     numberOf: (id) => late.ring?.numberOf(id),
     onDiskRollback: () => hooks.onDiskRollback(),
     onStateChange: () => late.ring?.notifyChange(),
@@ -163,7 +160,6 @@ export async function createRingComponents(
     others: () => ring.others.filter((peer) => !ring.isDown(peer)).map((peer) => ring.idOf(peer)),
   });
   const damage = new DamageTracker(store);
-  const versions = new VersionGuard(system.log);
   late.pings = new Pings(deps.replica, deps.ringClock, {
     bootNonce: store.bootNonce,
     databases: hooks.databases,
@@ -177,7 +173,6 @@ export async function createRingComponents(
     isDamaged: () => damage.isPossible,
     isDiskFull: () => store.space.isFull,
     onAnnouncement: (member, ping) => {
-      versions.checkPing(ring.nameOf(member), ping.capabilities);
       late.components?.fullDisks.setPeer(member, ping.isDiskFull === true);
       damage.updateMember(member, ping.isDamaged);
       capabilities.update(member, ping.capabilities, ping.common);
@@ -187,7 +182,7 @@ export async function createRingComponents(
     },
   });
   late.components = assembleComponents(deps, {
-    ...{ ...members, terms, leadership, lastMessages, damage, versions },
+    ...{ ...members, terms, leadership, lastMessages, damage },
     ...{ inFlight, forwardedTransactions, decisions: writes, retirement },
   });
   return late.components;
@@ -234,21 +229,11 @@ function createLeadership(
     transport,
     silenceMs: getPeerSilenceMs(deps),
     ...overrides,
-    self: ring.idOf(ring.self),
     others: () => ring.others.map((peer) => ring.idOf(peer)),
     isUp: (id) => !ring.isDown(ring.numberOf(id) ?? -1),
-    isLegacy: (id) => !ring.supports(ring.numberOf(id) ?? ring.self, 'leadership'),
-    isSeenBy: (id) => membership.health.isMutual(ring.numberOf(id) ?? -1),
     mayServe: () => membership.servingState.refusal === undefined,
     nextChange: () => ring.nextChange(),
-    // Members running release 5394cea would keep forwarding writes to this node after it stepped
-    // down.
-    sharesKeys: () => ring.n > 1 && ring.allSupport('leadership'),
-    isSubstitute: (member, slot, forId = ring.idOf(ring.self)) => {
-      const owners = ring.coordinatorsOf(slot);
-      const rank = owners.indexOf(ring.numberOf(forId) ?? -1);
-      return rank >= 0 && !owners.slice(0, rank + 1).includes(member);
-    },
+    sharesKeys: () => ring.n > 1,
     numberOf: (id) => ring.numberOf(id),
     newest: () => peerTimestamps.newestPlausible,
     observeTimestamp: (timestamp) => peerTimestamps.advanceTo(timestamp),
@@ -258,7 +243,7 @@ function createLeadership(
 type CreatedComponents = Pick<
   RingComponents,
   | ('decisions' | 'lastMessages' | 'membership' | 'retirement' | 'ring' | 'forwardedTransactions')
-  | ('damage' | 'leadership' | 'terms' | 'inFlight' | 'versions')
+  | ('damage' | 'leadership' | 'terms' | 'inFlight')
 >;
 
 function assembleComponents(deps: RingComponentsDeps, created: CreatedComponents): RingComponents {

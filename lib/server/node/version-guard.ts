@@ -1,35 +1,17 @@
-/** Keeps this node apart from members whose release is too old to share a ring with it. */
+/** Keeps a node from starting in a ring that has not been upgraded to 0.2.0. */
 
-import { RedisError } from '../../base/errors.ts';
-import type { Log } from '../../base/runtime/interfaces.ts';
-import { type CapabilitySet, hasCapability } from '../../cluster/leadership/capabilities.ts';
+import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import type { MemberConnector } from '../../cluster/membership/member-connector.ts';
+import { outdatedPeerText } from '../../cluster/transport/peer-protocol.ts';
 
-export class VersionGuard {
-  readonly #log: Log;
-  /** The reason for refusing each member, by name. */
-  readonly #refusals = new Map<string, string>();
-
-  constructor(log: Log) {
-    this.#log = log;
-  }
-
-  /** Why this node must not start, if a member is too old. */
-  get refusal(): string | undefined {
-    return this.#refusals.values().next().value;
-  }
-
-  /** Throws to refuse a ping or its reply, so that the two nodes see each other as down. */
-  checkPing(name: string, capabilities: CapabilitySet): void {
-    if (hasCapability(capabilities, 'leadership')) {
-      this.#refusals.delete(name);
-      return;
-    }
-    const reason =
-      `member ${name} runs release 5394cea, which cannot share a ring with this version; ` +
-      'upgrade every member to 52c81810 first and then to 0.2.0, or stop all members and ' +
-      'upgrade them together';
-    if (!this.#refusals.has(name)) this.#log.warning(reason);
-    this.#refusals.set(name, reason);
-    throw new RedisError(`ERR ${reason}`);
-  }
+/**
+ * Returns why this node must not start, if a member's release is too old. Once the whole ring has
+ * reached 0.2.0, such a member only counts as down, unless a majority has been rolled back.
+ */
+export function startupRefusal(ring: RingView, connector: MemberConnector): string | undefined {
+  const outdated = ring.others.filter((member) => connector.isOutdated(ring.idOf(member)));
+  const [first] = outdated;
+  if (first === undefined) return undefined;
+  if (ring.allSupport('pipeline') && 2 * outdated.length <= ring.active.length) return undefined;
+  return `member ${ring.nameOf(first)} ${outdatedPeerText}`;
 }

@@ -2,11 +2,12 @@
  * Background changes to stored records: refreshing their state, purging dead records, and dropping
  * copies that this node no longer owns. None of these operations allocates a dot.
  */
+
 import { emptyBytes } from '../../base/bytes.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import { peekSingleValueExpiry } from '../../model/causal/overwrite.ts';
-import { pruneDots, pruneRecord, removeSiblings } from '../../model/causal/record.ts';
+import { pruneDots, removeSiblings } from '../../model/causal/record.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 import { isExpired, isFullyFlushed } from '../../model/causal/visibility.ts';
 import type { FlushTimestamps } from '../records/flush-timestamps.ts';
@@ -106,16 +107,6 @@ export class RecordMaintenance {
 
   dropIfUnchanged(recordKey: RecordKey, row: Buffer): MaybePromise<boolean> {
     return this.drop(recordKey, (current) => current.equals(row));
-  }
-
-  /**
-   * Prunes actors without a sibling from the version vector, provided that `precondition` holds.
-   */
-  prune(recordKey: RecordKey, precondition: (row: Buffer) => boolean): MaybePromise<boolean> {
-    return this.#changeIf(recordKey, precondition, (row) => {
-      const stored = decodeRecordRow(row);
-      return { ...stored, record: pruneRecord(stored.record) };
-    });
   }
 
   /**

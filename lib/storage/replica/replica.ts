@@ -398,9 +398,4 @@ export class Replica {
   get purgedKeys(): PurgedKeyTimestamps {
     return this.#writer.purgedKeys;
   }
-
-  /** Calls `run` once no operation is waiting for a disk read. */
-  onIdle(run: () => void): void {
-    this.rows.onIdle(run);
-  }
 }

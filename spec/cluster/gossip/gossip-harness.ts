@@ -3,6 +3,7 @@
  * messages, and reconnect one by one. Nodes can be killed, restarted or paused. A paused node's
  * timers and incoming messages wait until it resumes.
  */
+
 import { Deferred, isPromise } from '../../../lib/base/maybe-promise.ts';
 import type { System } from '../../../lib/base/runtime/interfaces.ts';
 import { Gossip } from '../../../lib/cluster/gossip/gossip.ts';
@@ -372,9 +373,7 @@ export class GossipNode implements Transport {
   sendHeartbeat(): void {}
   redial(): void {}
 
-  protocolOf(): number {
-    return 2;
-  }
+  onOutdated(): void {}
 
   receiveCount(): number {
     return 0;

@@ -60,12 +60,11 @@ const scenarios: Readonly<Record<string, readonly [LeadershipState, ...string[]]
     'failed: standby 2 recover',
     'done: acquiring 2 acquire',
   ],
-  'supersedes the requested term when an attempt fails': [
+  'supersedes the requested term when a pause ends an attempt': [
     acquiring,
-    'failed: abandoning 0 drainLocal',
+    'paused: abandoning 0 drainLocal',
     'done: announcing 2 announce',
   ],
-  'gives up an attempt after a pause': [acquiring, 'paused: abandoning 0 drainLocal'],
   'stops coordinating if it is paused while draining': [
     leading,
     'unfit: draining 1 drain',

@@ -32,9 +32,6 @@ interface Scenario {
   remote?: string | undefined;
   /** The member that must catch up after startup. */
   behind?: string | undefined;
-  /** The member running release 5394cea, and whether it sees the others as up. */
-  legacy?: string | undefined;
-  legacySeesPeers?: boolean;
   /** The member that sees `a` as down. */
   disconnected?: string | undefined;
 }
@@ -84,7 +81,6 @@ async function startMembers(
     const leadership = new Leadership({
       system,
       terms,
-      self: name,
       transport: transportOf(name) as Transport,
       silenceMs: 800,
       inFlight,
@@ -93,12 +89,9 @@ async function startMembers(
       acceptsWrites: () => true,
       mayServe: () => true,
       isUp: (id) => id !== names[0] || scenario.disconnected !== name.charAt(0),
-      isLegacy: (id) => scenario.legacy === id.charAt(0),
-      isSeenBy: () => scenario.legacySeesPeers !== false,
       isRemote: () => scenario.remote === name.charAt(0),
       isBehind: () => scenario.behind === name.charAt(0),
       nextChange: () => new Deferred(),
-      isSubstitute: () => true,
       sharesKeys: () => copies > 1,
       numberOf: (id) => names.indexOf(id),
       newest: () => 1,
@@ -422,37 +415,5 @@ describe('leadership of a CPU-starved node', () => {
       await starve(time, scenario, 1);
       expect(countCoordinators()).to.equal(2);
     }
-  });
-});
-
-describe('leadership with a member running release 5394cea', () => {
-  it('acquires leadership only once the legacy member sees the node as up', async () => {
-    const time = new VirtualTime(1);
-    const scenario: Scenario = { ms: 0, heartbeats: 0, behind: 'a' };
-    const [a] = [...(await startMembers(time, scenario)).values()] as [Member];
-    Object.assign(scenario, { behind: undefined, legacy: 'b', legacySeesPeers: false });
-    void a.leadership.start();
-    await time.advance(1000);
-    expect(a.leadership.isCoordinating).to.equal(false);
-    scenario.legacySeesPeers = true;
-    await time.advance(300);
-    expect(a.leadership.isCoordinating).to.equal(true);
-  });
-
-  it('answers a legacy member only after the writes coordinated in its place have finished', async () => {
-    const time = new VirtualTime(1);
-    const scenario: Scenario = { ms: 0, heartbeats: 0, behind: 'a' };
-    const [, b] = [...(await startMembers(time, scenario)).values()] as [Member, Member];
-    scenario.legacy = 'a';
-    const operation = b.inFlight.begin();
-    let isSeen = false;
-    void Promise.resolve(b.leadership.yieldToLegacy(names[0] ?? '')).then(() => {
-      isSeen = true;
-    });
-    await time.advance(100);
-    expect(isSeen).to.equal(false);
-    operation.end();
-    await time.advance(10);
-    expect(isSeen).to.equal(true);
   });
 });

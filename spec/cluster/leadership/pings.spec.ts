@@ -1,10 +1,9 @@
-/** Tests the ping payload and its compatibility with older versions. */
+/** Tests the ping payload. */
+
 import { expect } from 'chai';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
-import { varintBytes } from '../../../lib/base/bytes.ts';
 import { localCapabilities } from '../../../lib/cluster/leadership/capabilities.ts';
 import { type PeerAnnouncement, Pings } from '../../../lib/cluster/leadership/pings.ts';
-import { firstTerm } from '../../../lib/cluster/leadership/terms.ts';
 import type { PingReport } from '../../../lib/cluster/membership/membership.ts';
 import { RingClock } from '../../../lib/cluster/membership/ring-clock.ts';
 import type { LayoutProgress } from '../../../lib/cluster/membership/topology.ts';
@@ -12,10 +11,6 @@ import { VirtualTime } from '../../sim/virtual-time.ts';
 import { ReplicaHarness } from '../../storage/replica/replica-harness.ts';
 
 const databases = 3;
-
-/** Truncates a ping to the format of release 5394cea, which ends after the flush timestamps. */
-const toLegacyFormat = (body: Buffer): Buffer =>
-  body.subarray(0, -2 * varintBytes(localCapabilities) - 11);
 
 describe('pings', () => {
   let harnesses: readonly ReplicaHarness[];
@@ -72,15 +67,14 @@ describe('pings', () => {
     expect(received[1]?.[1].progress).to.deep.equal(trackers);
   });
 
-  it('reports a wiped disk, and assumes one for an older node that is rebuilding', () => {
+  it('reports a wiped disk, whether or not the node is rebuilding', () => {
     for (const complete of [6, 7]) {
       for (isWiped of [false, true]) {
         trackers = { ...trackers, complete };
         const body = pings(1).body();
         pings(0).receive(4, body, 0);
-        pings(0).receive(4, toLegacyFormat(body), 0);
         const reported = received.splice(0).map(([, sender]) => sender.isWiped);
-        expect(reported).to.deep.equal([isWiped, complete < trackers.reading]);
+        expect(reported).to.deep.equal([isWiped]);
       }
     }
   });
@@ -97,11 +91,10 @@ describe('pings', () => {
     expect([0, 1, 2].map((db) => here.replica.flushed.of(db))).to.deep.equal([0, timestamp, 0]);
   });
 
-  it('carries capabilities and term, with defaults for release 5394cea', () => {
+  it('carries capabilities and term', () => {
     const body = pings(1).body();
     const nonce = 2 ** 47 + 1;
     pings(0).receive(3, body, 0);
-    pings(0).receive(4, toLegacyFormat(body), 0);
     expect(announced).to.deep.equal([
       [
         3,
@@ -112,17 +105,6 @@ describe('pings', () => {
           nearestMs: 3,
           common: localCapabilities,
           isDamaged: true,
-        },
-      ],
-      [
-        4,
-        {
-          nonce,
-          capabilities: 0,
-          term: firstTerm,
-          nearestMs: undefined,
-          common: 0,
-          isDamaged: false,
         },
       ],
     ]);
@@ -164,7 +146,7 @@ describe('pings', () => {
 
   it('rejects a truncated ping or an unknown version', () => {
     const body = pings(1).body();
-    for (let length = 0; length < toLegacyFormat(body).length; length += 1) {
+    for (let length = 0; length < body.length; length += 1) {
       expect(() => pings(0).receive(1, body.subarray(0, length), 0), `${length}`).to.throw(
         CodecError,
       );

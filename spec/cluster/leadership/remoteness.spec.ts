@@ -1,4 +1,5 @@
 /** Tests the detection of a member whose latency makes it a poor coordinator. */
+
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { RemoteNodeDetector } from '../../../lib/cluster/leadership/remoteness.ts';
@@ -33,7 +34,7 @@ describe('remote member detection', () => {
     expect(remote(1, 200, 200)).to.deep.equal([]);
   });
 
-  it('flags no member while any member reports no latency, as older versions do', () => {
+  it('flags no member while any member reports no latency', () => {
     expect(remote(1, undefined, 200)).to.deep.equal([]);
     expect(remote(1, 1, undefined)).to.deep.equal([]);
   });

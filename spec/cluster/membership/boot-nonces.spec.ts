@@ -1,4 +1,5 @@
 /** Tests how a peer confirms that a shutdown marker belongs to a node's most recent process. */
+
 import { expect } from 'chai';
 import { Deferred } from '../../../lib/base/maybe-promise.ts';
 import { BootNonces } from '../../../lib/cluster/membership/boot-nonces.ts';
@@ -42,7 +43,7 @@ class Pair {
       sendHeartbeat: () => undefined,
       redial: () => undefined,
       sent: { frames: 0, messages: 0 },
-      protocolOf: () => 2,
+      onOutdated: () => undefined,
       receiveCount: () => 0,
       inboundClosed: () => new Deferred(),
       onConnected: (listener) => this.#listeners.push([self, (peer) => listener(peer, nowhere)]),

@@ -1,4 +1,5 @@
 /** Tests the codecs for introductions, ring offers and join requests, including malformed input. */
+
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
@@ -54,7 +55,6 @@ const joins: fc.Arbitrary<JoinRequest> = fc.record({
   }),
   given: fc.subarray([...ringDirectives]),
   replace: text,
-  supportsCollections: fc.boolean(),
 });
 
 const offers: fc.Arbitrary<RingMembership> = fc

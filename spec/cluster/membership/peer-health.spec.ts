@@ -2,6 +2,7 @@
  * Tests the failure detector: fast suspicion, fast recovery and no false alarms after a local
  * stall.
  */
+
 import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
 import { PeerHealth } from '../../../lib/cluster/membership/peer-health.ts';
@@ -110,7 +111,6 @@ describe('PeerHealth', () => {
       const health = new PeerHealth(transport, system, {
         silenceMs,
         ping: () => Buffer.from(host),
-        beforePingReply: () => undefined,
         onPing: (member, body) => {
           if (refusing.has(host)) throw new RedisError('ERR not now');
           received.add(`${member}:${body}`);

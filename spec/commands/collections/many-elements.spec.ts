@@ -18,24 +18,17 @@ import { SimRing } from '../../sim/sim-ring.ts';
 const names = (count: number): string[] => Array.from({ length: count }, (_, at) => `m${at}`);
 
 describe('storing a very large result', () => {
-  function storeAttempt(count: number, name: string, allCan: boolean): () => unknown {
-    const call = {
-      deps: { cluster: { isMultiNode: true, members: { allSupport: () => allCan } } },
-    };
+  function storeAttempt(count: number, name: string): () => unknown {
     const elements = new Array(count).fill([name, '']);
     const event = setEvent('sunionstore');
-    return () =>
-      storeElements(call as unknown as CommandContext, Buffer.from('k'), 'set', elements, event);
+    return () => storeElements({} as CommandContext, Buffer.from('k'), 'set', elements, event);
   }
 
   it('rejects a result over the element limit before writing anything', () => {
-    expect(storeAttempt(maxChunkedElements + 1, '', true)).to.throw(
+    expect(storeAttempt(maxChunkedElements + 1, '')).to.throw(
       /^ERR at most 2000000 elements can be/,
     );
-    expect(storeAttempt(maxCopiedElements + 1, 'x'.repeat(3000), true)).to.throw(
-      /^ERR at most 100000 /,
-    );
-    expect(storeAttempt(maxCopiedElements + 1, '', false)).to.throw(/^ERR at most 100000 /);
+    expect(storeAttempt(maxCopiedElements + 1, 'x'.repeat(3000))).to.throw(/^ERR at most 100000 /);
   });
 
   it('replicates a large SUNIONSTORE result so that it survives a coordinator crash', async () => {

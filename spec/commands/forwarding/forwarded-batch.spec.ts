@@ -133,21 +133,6 @@ describe('EXEC in a multi-node ring', () => {
     expect(pair.peers).to.deep.equal(['n2', 'n2', 'n2']);
   });
 
-  it('does not forward the script of a restricted user to members that cannot enforce ACLs', async () => {
-    const pair = new TwoNodeRing('p');
-    const requireAll = (_: string, what: string): never => {
-      throw new RedisError(`ERR ${what} has to wait`);
-    };
-    Object.assign(pair.home.deps.cluster, { members: { allSupport: () => false, requireAll } });
-    await pair.run('acl setuser u on nopass ~p +@all');
-    await pair.run('auth u x');
-    expect(await pair.run('EVAL return{1} 1 p')).to.equal(
-      '-ERR a script run by a restricted user has to wait',
-    );
-    expect(await pair.run('GET p')).to.equal(null);
-    expect(pair.peers).to.deep.equal([]);
-  });
-
   it('forwards the database, R and W of the connection', async () => {
     const pair = new TwoNodeRing('p');
     await pair.run('select 3');

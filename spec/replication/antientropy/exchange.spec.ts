@@ -1,4 +1,5 @@
 /** Tests anti-entropy between two owners whose replicas of a large collection differ. */
+
 import { expect } from 'chai';
 import { noop } from '../../../lib/base/maybe-promise.ts';
 import type { Transport } from '../../../lib/cluster/transport/transport.ts';
@@ -37,7 +38,6 @@ function createDeps(
   harness: ReplicationHarness,
   name: string,
   responseSizes: number[],
-  supportsSegments: boolean,
 ): AntiEntropyDeps {
   const { deps, replicaHarness } = harness.node(name);
   const { trees } = replicaHarness;
@@ -58,7 +58,6 @@ function createDeps(
       coOwners: [nodeIdOf(name === 'a' ? 'b' : 'a')],
       sharedWith: () => all,
       isUp: () => true,
-      supportsSegments: () => supportsSegments,
     },
     requireMember: noop,
     syncRecord: (peer, recordKey) =>
@@ -68,39 +67,34 @@ function createDeps(
 }
 
 describe('anti-entropy exchange', () => {
-  for (const [title, supportsSegments, maxResponseBytes] of [
-    ['segment by segment', true, 400_000],
-    ['in one response, as release 5394cea does', false, Number.POSITIVE_INFINITY],
-  ] as const) {
-    it(`synchronizes a large collection ${title}`, async () => {
-      const harness = await ReplicationHarness.of(3, 'ab', { n: 2, w: 2 });
-      const meta = recordKeyOf('large');
-      const held = createElements(meta, 11_000);
-      const newer = createElements(meta, 11_000, 2);
-      const copies = {
-        a: held.map((one, at) => (at < 300 || at >= 305 ? one : newer[at])).slice(0, 7000),
-        b: held.map((one, at) => (at < 4000 || at >= 4020 ? one : newer[at])).slice(1500),
-      };
-      for (const name of ['a', 'b'] as const) {
-        const { staging } = harness.node(name).deps.replica;
-        const own = copies[name].filter((one, at) => one !== undefined && at % 1000 !== 7);
-        await harness.time.run(
-          Promise.resolve(staging.merge(own as StoredElement[], noop, nodeIdOf('c'))),
-        );
-      }
-      await harness.time.advance(5000);
-      const responseSizes: number[] = [];
-      new ExchangeService(createDeps(harness, 'b', [], supportsSegments)).start();
-      const exchange = new AntiEntropyExchange(
-        createDeps(harness, 'a', responseSizes, supportsSegments),
-        nodeIdOf('b'),
+  it('synchronizes a large collection segment by segment', async () => {
+    const harness = await ReplicationHarness.of(3, 'ab', { n: 2, w: 2 });
+    const meta = recordKeyOf('large');
+    const held = createElements(meta, 11_000);
+    const newer = createElements(meta, 11_000, 2);
+    const copies = {
+      a: held.map((one, at) => (at < 300 || at >= 305 ? one : newer[at])).slice(0, 7000),
+      b: held.map((one, at) => (at < 4000 || at >= 4020 ? one : newer[at])).slice(1500),
+    };
+    for (const name of ['a', 'b'] as const) {
+      const { staging } = harness.node(name).deps.replica;
+      const own = copies[name].filter((one, at) => one !== undefined && at % 1000 !== 7);
+      await harness.time.run(
+        Promise.resolve(staging.merge(own as StoredElement[], noop, nodeIdOf('c'))),
       );
-      expect(await harness.time.run(exchange.run())).to.equal('clean');
-      const [a, b] = ['a', 'b'].map((name) => harness.node(name).deps.trees.slot(meta.slot));
-      expect(a).to.deep.equal(b);
-      expect(Math.max(...responseSizes)).to.be.lessThan(maxResponseBytes);
-      expect(await harness.time.run(exchange.run()), 'second exchange').to.equal('clean');
-      await harness.end();
-    });
-  }
+    }
+    await harness.time.advance(5000);
+    const responseSizes: number[] = [];
+    new ExchangeService(createDeps(harness, 'b', [])).start();
+    const exchange = new AntiEntropyExchange(
+      createDeps(harness, 'a', responseSizes),
+      nodeIdOf('b'),
+    );
+    expect(await harness.time.run(exchange.run())).to.equal('clean');
+    const [a, b] = ['a', 'b'].map((name) => harness.node(name).deps.trees.slot(meta.slot));
+    expect(a).to.deep.equal(b);
+    expect(Math.max(...responseSizes)).to.be.lessThan(400_000);
+    expect(await harness.time.run(exchange.run()), 'second exchange').to.equal('clean');
+    await harness.end();
+  });
 });

@@ -174,10 +174,8 @@ describe('Merkle trees', () => {
       harness.trees,
       harness.time.system().clock,
     );
-    const { entries } = await harness.run(
-      reader.read(leafIndexOf(recordKey.slot, recordKey.hash32)),
-    );
-    expect(entries).to.have.length(1);
+    const leaf = await harness.run(reader.readSmall(leafIndexOf(recordKey.slot, recordKey.hash32)));
+    expect(leaf?.entries).to.have.length(1);
     expect(reader.correctedLeaves).to.equal(1);
     expect(nonEmptyLeaves(harness.trees)).to.deep.equal(before);
     await harness.end();

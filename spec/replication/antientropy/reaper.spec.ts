@@ -90,7 +90,7 @@ function startReaper(harness: ReplicaHarness, hinted: readonly RecordKey[]): Rea
     },
     ring: {
       ...{ self: 'a', version: 1, holders: ['a', 'b'], isLayoutStable: true, isHealthy: true },
-      ...{ canTrim: true, canReportStrays: true, ownersOf: () => ['a', 'b'] },
+      ownersOf: () => ['a', 'b'],
     },
     recentStraySlots: async () => Buffer.alloc(slotSetBytes),
     isEmpty: (recordKey: RecordKey) => !harness.replica.rows.mayHoldElements(recordKey),

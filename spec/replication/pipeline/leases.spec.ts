@@ -92,7 +92,7 @@ describe('a granted lease', () => {
       settings,
       leadership,
       inFlight: new InFlight(),
-      ring: { version: 1, numberOf: () => 1, coordinatorOf: () => 0, allSupport: () => true },
+      ring: { version: 1, numberOf: () => 1, coordinatorOf: () => 0 },
       replica: { staging: { settled: () => undefined } },
       transport: {
         handle: (kind: number, handler: PeerRequestHandler) => handlers.set(kind, handler),

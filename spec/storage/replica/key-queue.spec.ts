@@ -24,18 +24,6 @@ describe('KeyQueue', () => {
     expect(queue.idle).to.equal(true);
   });
 
-  it('runs a continuation ahead of the operations already queued', async () => {
-    const queue = new KeyQueue();
-    const order: string[] = [];
-    const disk = new Deferred<void>();
-    const first = queue.run('a', () => disk);
-    const second = queue.run('a', () => order.push('second'));
-    const more = queue.run('a', () => order.push('goes on'), true);
-    disk.resolve();
-    await Promise.all([first, second, more]);
-    expect(order).to.deep.equal(['goes on', 'second']);
-  });
-
   it('loses no update among 100 concurrent asynchronous increments', async () => {
     const queue = new KeyQueue();
     let stored = 0;
@@ -76,23 +64,6 @@ describe('KeyQueue', () => {
     disk.resolve();
     await held;
     expect(await last).to.equal(steps);
-  });
-
-  it('calls the idle callback once no key is locked', async () => {
-    const queue = new KeyQueue();
-    const disk = new Deferred<void>();
-    let calls = 0;
-    const onIdle = (): void => {
-      calls += 1;
-    };
-    queue.onIdle(onIdle);
-    expect(calls).to.equal(1);
-    const held = queue.run('a', () => disk);
-    queue.onIdle(onIdle);
-    expect(calls).to.equal(1);
-    disk.resolve();
-    expect(calls).to.equal(2);
-    await held;
   });
 
   it('resolves settled() after all earlier operations without waiting for later ones', async () => {

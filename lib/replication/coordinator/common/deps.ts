@@ -47,12 +47,9 @@ export interface PeerCallDeps {
 /** Reports whether this node currently acts as a coordinator. */
 export type LeadershipView = Pick<
   Leadership,
-  | ('isChanging' | 'mayHaveBeenRetried' | 'grantsLeases' | 'isServing' | 'isServingSoon')
+  | ('isChanging' | 'mayHaveBeenRetried' | 'grantsLeases' | 'isServing')
   | ('run' | 'heartbeat' | 'onHeartbeat' | 'lostLeadershipSince' | 'stalledSince')
 >;
 
 /** Reports which other members act as coordinators. */
-export type TermsView = Pick<
-  MemberTerms,
-  'hasChangedSince' | 'hasChangedWithin' | 'hasRecentStart'
->;
+export type TermsView = Pick<MemberTerms, 'hasChangedWithin' | 'hasRecentStart'>;

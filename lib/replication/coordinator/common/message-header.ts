@@ -20,7 +20,7 @@ import { type RecordKey, readRecordKey } from '../../../storage/records/record-k
 import type { Replica } from '../../../storage/replica/replica.ts';
 
 /** Maximum size of a header, excluding the storage key. */
-export const maxKeyHeaderBytes = 64;
+const maxKeyHeaderBytes = 64;
 
 export interface KeyMessageHeader {
   readonly recordKey: RecordKey;

@@ -238,10 +238,10 @@ export class ElementReads {
    * collection is transferred.
    */
   async #compare(member: number, meta: RecordKey): Promise<ElementsPage> {
-    const { ring, system, trees } = this.#deps;
+    const { system, trees } = this.#deps;
     for (let left = maxComparisons; ; left -= 1) {
       // The in-memory hashes do not reflect rows that were corrupted on disk.
-      const mayCompare = ring.allSupport('same-slot') && !this.#hasCorruptRows(meta);
+      const mayCompare = !this.#hasCorruptRows(meta);
       const isStored = mayCompare && (await this.#isStored(meta));
       const slotHash = isStored && trees.complete ? trees.slot(meta.slot) : undefined;
       const page = await this.#requestPage(member, meta, 0, firstElementCursor, slotHash);
@@ -277,9 +277,7 @@ export class ElementReads {
     slotHash?: Hash64,
   ): Deferred<ElementsPage> {
     const { ring, transport, replica } = this.#deps;
-    const cachedCount = ring.allSupport('same-slot')
-      ? replica.elements.collections.countOf(meta)
-      : undefined;
+    const cachedCount = replica.elements.collections.countOf(meta);
     const body = encodeElementsRequest({ lastSyncId, meta, resumeAfter, cachedCount, slotHash });
     return transport
       .call(ring.idOf(member), coordinatorKinds.elements, body, timeoutForSize(this.#deps, 0))

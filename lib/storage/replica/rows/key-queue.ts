@@ -3,6 +3,7 @@
  * that waits for the disk locks its key, and later operations on the key run in arrival order.
  * Without this, two read-modify-writes could interleave around an `await` and lose an update.
  */
+
 import { Fifo } from '../../../base/fifo.ts';
 import { Deferred, isPromise, type MaybePromise } from '../../../base/maybe-promise.ts';
 
@@ -14,7 +15,6 @@ type Step = () => boolean;
 export class KeyQueue {
   /** The locked keys, each with its queue of waiting operations. */
   readonly #locked = new Map<string, Fifo<Step>>();
-  #whenIdle: (() => void)[] = [];
 
   get idle(): boolean {
     return this.#locked.size === 0;
@@ -22,12 +22,6 @@ export class KeyQueue {
 
   isLocked(key: string): boolean {
     return this.#locked.has(key);
-  }
-
-  /** Calls `run` as soon as no key is locked, which may be immediately. */
-  onIdle(run: () => void): void {
-    if (this.idle) run();
-    else this.#whenIdle.push(run);
   }
 
   /** Resolves once all currently running and queued operations have finished. */
@@ -47,16 +41,13 @@ export class KeyQueue {
 
   /**
    * Runs `step` when the key is free. If it runs immediately, its exceptions propagate
-   * synchronously. With `isContinuation`, it continues an operation that ends in this tick and goes
-   * to the front of the queue.
+   * synchronously.
    */
-  run<T>(key: string, step: () => MaybePromise<T>, isContinuation = false): MaybePromise<T> {
+  run<T>(key: string, step: () => MaybePromise<T>): MaybePromise<T> {
     const waiting = this.#locked.get(key);
     if (waiting !== undefined) {
       const result = new Deferred<T>();
-      const begin: Step = () => this.#runStep(key, step, result);
-      if (isContinuation) waiting.unshift(begin);
-      else waiting.push(begin);
+      waiting.push(() => this.#runStep(key, step, result));
       return result;
     }
     const outcome = step();
@@ -101,6 +92,5 @@ export class KeyQueue {
       if (step()) return;
     }
     this.#locked.delete(key);
-    if (this.idle) for (const run of this.#whenIdle.splice(0)) run();
   }
 }

@@ -101,11 +101,6 @@ export class RowStore implements RowSink<PendingWrite> {
     return this.#filter.needsRebuild(this.#store.records);
   }
 
-  /** Calls `run` once no operation is waiting for a disk read. */
-  onIdle(run: () => void): void {
-    this.#queue.onIdle(run);
-  }
-
   /** Resolves once all changes started so far are committed and synced. */
   settled(): MaybePromise<void> {
     return andThen(this.#queue.settled(), () => this.#store.sync());
@@ -202,16 +197,12 @@ export class RowStore implements RowSink<PendingWrite> {
   /**
    * Runs `body` in a single tick once these keys are unlocked and their rows are in memory. `find`
    * also serves elements and any other key that is in memory. `isReady` must return false if `body`
-   * will wait, because the keys must then be locked; otherwise its result is not awaited. See
-   * `KeyQueue.run` for `isContinuation`.
+   * will wait, because the keys must then be locked; otherwise its result is not awaited.
    */
   withKeys<T>(
     recordKeys: readonly RecordKey[],
     body: (find: FindRow) => T,
-    {
-      isReady = () => true,
-      isContinuation = false,
-    }: { readonly isReady?: (find: FindRow) => boolean; readonly isContinuation?: boolean } = {},
+    { isReady = () => true }: { readonly isReady?: (find: FindRow) => boolean } = {},
   ): MaybePromise<T> {
     const { find } = this;
     const known: FindRow = (recordKey) =>
@@ -226,7 +217,7 @@ export class RowStore implements RowSink<PendingWrite> {
         const copy = locked.get(recordKey.id);
         return copy === undefined ? find(recordKey) : (this.#inMemory(recordKey) ?? copy);
       });
-    return this.#lockAll(sorted, new Map(), run, isContinuation);
+    return this.#lockAll(sorted, new Map(), run);
   }
 
   /** Locks the keys one at a time and saves a copy of each row. */
@@ -234,7 +225,6 @@ export class RowStore implements RowSink<PendingWrite> {
     recordKeys: readonly RecordKey[],
     locked: Map<string, Buffer>,
     body: (locked: ReadonlyMap<string, Buffer>) => T,
-    isContinuation: boolean,
   ): MaybePromise<T> {
     const recordKey = recordKeys[locked.size];
     if (recordKey === undefined) return body(locked);
@@ -243,11 +233,11 @@ export class RowStore implements RowSink<PendingWrite> {
     const take = (row: Buffer | undefined): MaybePromise<T> => {
       if (locked.size >= heartbeatMinItems) this.heartbeat();
       locked.set(recordKey.id, row === undefined ? emptyBytes : copyUnlessLarge(row));
-      const next = (): MaybePromise<T> => this.#lockAll(recordKeys, locked, body, isContinuation);
+      const next = (): MaybePromise<T> => this.#lockAll(recordKeys, locked, body);
       // Cached keys recurse synchronously, so unwind the stack periodically.
       return locked.size % maxDepth === 0 ? Promise.resolve().then(next) : next();
     };
-    return this.#use(recordKey, 'read', take, isContinuation) as MaybePromise<T>;
+    return this.#use(recordKey, 'read', take) as MaybePromise<T>;
   }
 
   /** True if there are no uncommitted rows. */
@@ -306,18 +296,9 @@ export class RowStore implements RowSink<PendingWrite> {
     );
   }
 
-  #use<T>(
-    recordKey: RecordKey,
-    access: RowAccess,
-    use: RowCallback<T>,
-    isContinuation = false,
-  ): MaybePromise<T> {
+  #use<T>(recordKey: RecordKey, access: RowAccess, use: RowCallback<T>): MaybePromise<T> {
     if (!this.#queue.idle) {
-      return this.#queue.run(
-        recordKey.id,
-        () => this.#fetch(recordKey, access, use),
-        isContinuation,
-      );
+      return this.#queue.run(recordKey.id, () => this.#fetch(recordKey, access, use));
     }
     const fetched = this.#fetch(recordKey, access, use);
     return isPromise(fetched) ? this.#queue.run(recordKey.id, () => fetched) : fetched;
