@@ -156,3 +156,24 @@ for (const release of [oldestRelease, protocol1Release]) {
     });
   });
 }
+
+describe('a ring that is partly upgraded to 0.2.0', () => {
+  let ring: RingProcess | undefined;
+
+  after(() => ring?.remove());
+
+  it('does not admit this build through an upgraded seed', async function () {
+    const programs = [previousRelease, protocol1Release].map(buildRelease);
+    if (programs.includes(undefined)) this.skip();
+    const seeds: string[] = [];
+    ring = await RingProcess.start({
+      nodes: 2,
+      program: (index) => programs[index],
+      nodeDirectives: () => seeds,
+    });
+    const seed = ring.node(0);
+    seeds.push('--seeds', `${seed.host}:${seed.peerPort}`);
+    await expectRefusal(await ring.add(), /a member runs release 52c81810: upgrade every member/);
+    expect(await seed.members()).to.have.length(2);
+  });
+});
