@@ -13,6 +13,8 @@ import type { WriteRequest } from './write-request.ts';
 
 /** Any more requests would miss their time slice and be loaded repeatedly. */
 export const maxBatchSize = 300;
+/** The same limit for requests with many keys. A single request may have more. */
+const maxBatchKeys = 8192;
 
 /** The holder of a batch's locks. */
 export interface BatchOwner {
@@ -77,6 +79,11 @@ export class Batch {
 /** Returns how many requests at the head of a queue may form a batch. */
 export function nextBatchSize(queue: readonly WriteRequest[]): number {
   const limit = Math.min(queue.length, maxBatchSize);
-  for (let at = 0; at < limit; at += 1) if (queue[at]?.runsAlone) return Math.max(1, at);
+  let keyCount = 0;
+  for (let at = 0; at < limit; at += 1) {
+    const { recordKeys, runsAlone } = queue[at] as WriteRequest;
+    keyCount += recordKeys.length;
+    if (runsAlone || keyCount > maxBatchKeys) return Math.max(1, at);
+  }
   return limit;
 }

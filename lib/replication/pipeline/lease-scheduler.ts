@@ -6,7 +6,7 @@
 import { NotCoordinator, RedisError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { Deferred, isPromise } from '../../base/maybe-promise.ts';
-import type { System } from '../../base/runtime/interfaces.ts';
+import type { System, Timer } from '../../base/runtime/interfaces.ts';
 import { sleepFor } from '../../base/runtime/interfaces.ts';
 import type { WaitTracker } from '../../base/runtime/wait-tracker.ts';
 import type { InFlight } from '../../cluster/leadership/in-flight.ts';
@@ -64,8 +64,10 @@ export class LeaseScheduler {
   readonly #deps: LeaseSchedulerDeps;
   readonly #onLocked: (batch: Batch) => void;
   readonly #queues = new SlotQueues<QueuedRequest>((queue, claim) => this.#serve(queue, claim));
-  /** Requests of this tick that will share a lease. */
+  /** Requests that will share the next lease. */
   #gathered: QueuedRequest[] = [];
+  #gatherTimer: Timer | undefined;
+  #sharedBatches = 0;
 
   constructor(deps: LeaseSchedulerDeps, onLocked: (batch: Batch) => void) {
     this.#deps = deps;
@@ -85,9 +87,18 @@ export class LeaseScheduler {
     const isRerun = request instanceof TransactionRequest && request.reruns > 0;
     const entry = new QueuedRequest(request, undefined, isRerun);
     if (!request.declaresAllKeys) this.#queues.join([entry]);
-    else if (this.#gathered.push(entry) === 1)
-      this.#deps.system.timers.soon(() => this.#queues.join(this.#gathered.splice(0)));
+    else if (this.#gathered.push(entry) === 1) {
+      // As in a group commit, requests accumulate while the previous batch runs, unless it is slow.
+      const { timers } = this.#deps.system;
+      if (this.#sharedBatches === 0) timers.soon(this.#startGathered);
+      else this.#gatherTimer = timers.after(lockRetryMs, this.#startGathered);
+    }
   }
+
+  readonly #startGathered = (): void => {
+    this.#gatherTimer?.cancel();
+    this.#queues.join(this.#gathered.splice(0));
+  };
 
   /** Queues requests that share their first slot. */
   scheduleInOrder(requests: readonly WriteRequest[], resumeAfter: MaybePromise<void>): void {
@@ -111,6 +122,8 @@ export class LeaseScheduler {
       done.resolve();
     };
     const batch = new Batch(requests, { onBatchDone });
+    const isShared = batch.first.declaresAllKeys && batch.first.slots.length > 1;
+    if (isShared) this.#sharedBatches += 1;
     if (await this.#acquire(batch)) {
       claim(batch.recordKeys.map(({ slot }) => slot));
       for (const { sinceMs, slots } of requests)
@@ -121,6 +134,8 @@ export class LeaseScheduler {
       batch.finish();
     }
     await done;
+    if (isShared) this.#sharedBatches -= 1;
+    if (isShared && this.#sharedBatches === 0) this.#deps.system.timers.soon(this.#startGathered);
     const { deferred = [], resumeAfter } = batch;
     return [...deferred.map((request) => new QueuedRequest(request, resumeAfter)), ...rest];
   }
