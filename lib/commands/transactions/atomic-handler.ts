@@ -173,7 +173,9 @@ export function atomicHandler(
     const { db, r, w, contexts } = session;
     const keys = keysOf(args);
     const mayForward =
-      contexts === undefined || (isForwardable && !deps.keyspace.transactions.mayRunHere(db, keys));
+      deps.cluster.isMultiNode &&
+      (contexts === undefined ||
+        (isForwardable && !deps.keyspace.transactions.mayRunHere(db, keys)));
     const batch = (): Batch => ({ watched: [], commands: [args], isCounted: true });
     const options: TransactionOptions<Reply> = {
       keys: keys.map((key) => ({ db, key })),

@@ -30,6 +30,7 @@ export class Batch {
   /** The highest R among the requests that read, and whether any uses the default. */
   readonly maxR: number = 0;
   readonly usesDefaultR: boolean = false;
+  readonly usesSummaries: boolean = true;
   /** Undefined for a request that executes without locks. */
   readonly owner: BatchOwner | undefined;
   /** Set if the keys were locked through a lease. */
@@ -48,7 +49,8 @@ export class Batch {
     this.requests = requests;
     this.first = requests[0] as WriteRequest;
     this.owner = owner;
-    for (const { access, r } of requests) {
+    for (const { access, r, usesSummaries } of requests) {
+      this.usesSummaries &&= usesSummaries;
       if (access !== 'modify') continue;
       if (r === undefined) this.usesDefaultR = true;
       else this.maxR = Math.max(this.maxR, r);

@@ -4,13 +4,17 @@
  */
 
 import { appendItem } from '../../base/arrays.ts';
-import { NotCoordinator } from '../../base/errors.ts';
+import { NotCoordinator, RedisError, StoreError } from '../../base/errors.ts';
 import { andThen, isPromise } from '../../base/maybe-promise.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import { sleepFor } from '../../base/runtime/interfaces.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { ReplicaStore, StagedRow } from '../../storage/replica/record-store.ts';
+import type { MutationResult } from '../../storage/replica/replica.ts';
+import type { StagedRecord } from '../../storage/replica/staged-record.ts';
+import type { UpdateResult } from '../coordinator/common/coordinator.ts';
 import type { LeadershipView } from '../coordinator/common/deps.ts';
+import { executeUpdate } from '../coordinator/common/update-core.ts';
 import { StepCache } from '../transactions/step-cache.ts';
 import { TransactionAttempt } from '../transactions/transaction-attempt.ts';
 import type { TransactionBackend } from '../transactions/transaction-backend.ts';
@@ -19,6 +23,7 @@ import type { ExecutedTransaction } from './commit.ts';
 import { newMemberNotReadyError } from './commit.ts';
 import type { ExecutionContext } from './execution.ts';
 import { Execution } from './execution.ts';
+import { KeyRequest } from './key-request.ts';
 import { lockRetryMs } from './lease-scheduler.ts';
 import type { LoadedRecords } from './loaded-records.ts';
 import { TransactionRequest } from './transaction-request.ts';
@@ -103,9 +108,43 @@ export class Executor {
       if (staged === undefined) return false;
       rows = appendItem(rows, staged);
     }
-    const execution = new Execution(this.#context, request, batch, records);
+    return this.#commitRows(request, batch, rows, request.plainResult(rows));
+  }
+
+  /**
+   * Executes an update of a cached string on a single node. One record needs no undo log. Returns
+   * false, having changed nothing, if the request must be executed in full.
+   */
+  tryUpdate(request: WriteRequest): boolean {
+    if (!(request instanceof KeyRequest)) return false;
+    const { backends, records, system } = this.#deps;
+    const { recordKey, write } = request;
+    if (write.op !== 'update' || write.options !== undefined) return false;
+    const staged = records.open(recordKey, system.clock.wallMs());
+    if (staged === undefined || staged.holdsCollection()) return false;
+    let mutation: MutationResult<UpdateResult>;
+    let rows: readonly StagedRow[];
+    try {
+      mutation = executeUpdate(staged, write.update, backends.singleNode.limits(), undefined);
+      if (mutation.record === undefined) return false;
+      staged.change(mutation.record);
+      rows = records.stage([staged], false);
+    } catch (error) {
+      if (error instanceof RedisError || error instanceof StoreError) return false;
+      throw error;
+    }
+    return this.#commitRows(request, undefined, rows, mutation.result);
+  }
+
+  #commitRows(
+    request: WriteRequest,
+    batch: Batch | undefined,
+    rows: readonly StagedRow[],
+    value: unknown,
+  ): boolean {
+    const execution = new Execution(this.#context, request, batch, this.#deps.records);
     execution.rows = rows;
-    execution.value = request.plainResult(rows);
+    execution.value = value;
     try {
       execution.commitWith(this.#commit);
     } catch (error) {
@@ -164,7 +203,8 @@ export class Executor {
       // A peer retries refused writes, so a read pipelined after them must be refused too.
       const isOrdered = changed.length + flushes.size > 0 || request.origin === 'peer';
       if (isStale && isOrdered) throw new NotCoordinator();
-      const isOnlyCopy = request.isSingleNode && this.#deps.holdsOnlyCopy();
+      const isOnlyCopy =
+        request.isSingleNode && changed.some(isRemoval) && this.#deps.holdsOnlyCopy();
       execution.setWrites(txn, records.store.stage(changed, isOnlyCopy));
       if (request.isExtensible) request.extendDeadline(changed.length * recordMs);
       execution.commitWith(this.#commit);
@@ -221,4 +261,8 @@ function mustWait({ batch, isSpeculative }: LoadedRecords, request: WriteRequest
   if (batch.resumeAfter !== undefined) return true;
   // Speculation saves round trips, and only for transactions that may need further keys.
   return isSpeculative && (request.isSingleNode || request.declaresAllKeys);
+}
+
+function isRemoval({ record }: StagedRecord): boolean {
+  return record.siblings.length === 0;
 }

@@ -141,7 +141,7 @@ export class LoadedRecords implements RecordSource {
 
   #openLocal(recordKey: RecordKey, flushedBy?: Timestamp): StagedRecord | undefined {
     return this.#openLoaded === undefined
-      ? this.store.open(recordKey, this.nowMs, flushedBy)
+      ? this.store.open(recordKey, this.nowMs, flushedBy, this.batch.usesSummaries)
       : this.#openLoaded(recordKey, flushedBy);
   }
 

@@ -228,12 +228,9 @@ class BatchLoad implements LeafCheckListener, RequestWait {
   }
 
   #loadOptions(): LoadOptions {
-    const { requests } = this.#batch;
+    const { requests, usesSummaries } = this.#batch;
     const mode = combineLookupModes(requests, (request) =>
       request instanceof TransactionRequest ? request.options.looksUp : undefined,
-    );
-    const usesSummaries = requests.every(
-      (request) => !(request instanceof TransactionRequest) || request.usesSummaries,
     );
     const quorumRecordOf = ({ id }: RecordKey): Record | undefined => this.#known?.get(id)?.record;
     return { canSkipLoad: mode && canSkipLoadWithQuorum(quorumRecordOf, mode), usesSummaries };

@@ -92,7 +92,9 @@ export class WritePipeline implements RequestListener {
   /** Nothing can interleave with a request that executes at once, so it needs no lock. */
   #executeUnlocked(request: WriteRequest): boolean {
     if (this.#executor.tryOverwrite(request, undefined)) return true;
-    const records = request.isSingleNode ? this.#loader.openCached(request) : undefined;
+    if (!request.isSingleNode) return false;
+    if (this.#executor.tryUpdate(request)) return true;
+    const records = this.#loader.openCached(request);
     if (records === undefined) return false;
     this.#execute(records);
     return records.batch.deferred === undefined;

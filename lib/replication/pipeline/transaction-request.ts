@@ -23,8 +23,6 @@ const maxSummaryReruns = 8;
 export class TransactionRequest<T = unknown> extends WriteRequest<T> {
   readonly options: TransactionOptions<T>;
   readonly steps: StepCache = new StepCache();
-  /** Whether summaries may stand in for evicted collections. Cleared once they are not enough. */
-  usesSummaries = true;
   reruns = 0;
   readonly #body: (txn: Transaction) => T;
 

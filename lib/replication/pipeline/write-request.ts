@@ -66,6 +66,8 @@ export abstract class WriteRequest<T = unknown> implements TimeoutListener {
   isSingleNode = false;
   isPending = true;
   hasExecuted = false;
+  /** Whether summaries may stand in for evicted collections. Cleared once they are not enough. */
+  usesSummaries = true;
   /** Set after a shared load has failed, so that the request is retried on its own. */
   runsAlone = false;
   /**

@@ -167,12 +167,20 @@ export class RecordStaging implements ReplicaStore {
    * Opens one key synchronously. Returns undefined if its row or elements are not immediately
    * available.
    */
-  open(recordKey: RecordKey, nowMs: number, flushedBy?: Timestamp): StagedRecord | undefined {
+  open(
+    recordKey: RecordKey,
+    nowMs: number,
+    flushedBy?: Timestamp,
+    usesSummaries = false,
+  ): StagedRecord | undefined {
     const found = recordKey.isNew ? emptyBytes : this.#rows.find(recordKey);
     const isLong = found !== undefined && found.length > maxBorrowedBytes;
     if (isLong && this.#rows.isBusy(recordKey)) return undefined;
-    if (found === undefined || this.#lacksElements(recordKey, found)) return undefined;
-    return this.#recordOf(recordKey, found, nowMs, flushedBy);
+    if (found === undefined) return undefined;
+    const isEvicted = this.#lacksElements(recordKey, found);
+    if (isEvicted && !(usesSummaries && this.#elements.collections.findSummarized(recordKey)))
+      return undefined;
+    return this.#recordOf(recordKey, found, nowMs, flushedBy, isEvicted);
   }
 
   /**

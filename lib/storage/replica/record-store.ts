@@ -29,7 +29,12 @@ export interface RecordStore {
   /** If the records are hints, the member on whose behalf they are stored. */
   readonly hintTarget?: number | undefined;
   /** Returns a record, or undefined if it must be loaded first. */
-  open(recordKey: RecordKey, nowMs: number, flushedBy?: Timestamp): StagedRecord | undefined;
+  open(
+    recordKey: RecordKey,
+    nowMs: number,
+    flushedBy?: Timestamp,
+    usesSummaries?: boolean,
+  ): StagedRecord | undefined;
   /** Runs `body` in a single tick once these keys are in memory. */
   load<T>(
     recordKeys: readonly RecordKey[],
