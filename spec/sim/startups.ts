@@ -3,6 +3,7 @@
  *
  *   ST  no request fails or is slow (rule: probe before acquiring), and the node is soon ready
  */
+
 import type { SeededRandom } from './seeded-random.ts';
 import type { SimRing } from './sim-ring.ts';
 import type { SimOutcome } from './simulate.ts';
@@ -17,7 +18,7 @@ const commands: readonly ((key: number) => readonly string[])[] = [
 ];
 const requestIntervalMs = 5;
 /** Allows for one hedged request, which is sent after 80 ms. */
-const maxLatencyMs = 100;
+const maxLatencyMs = 60;
 /** Time allowed for a restart if all members are reachable. */
 const maxRestartMs = 300;
 

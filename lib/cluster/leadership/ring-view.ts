@@ -381,7 +381,9 @@ export class RingView {
   #distance(member: number): number {
     if (member === this.self) return -1;
     const penaltyMs = this.status(member) === 'up' ? 0 : 1e9;
-    return penaltyMs + this.#deps.health.latencyMs(member);
+    // A member that does not coordinate is starting, stopping or slow.
+    const standbyMs = this.#deps.isCoordinating(member) ? 0 : 1e6;
+    return penaltyMs + standbyMs + this.#deps.health.latencyMs(member);
   }
 }
 

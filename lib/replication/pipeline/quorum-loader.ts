@@ -70,7 +70,7 @@ export class QuorumLoader {
     const { damage, lastMessages, replica, ring, trees } = this.#deps;
     const owners = ring.ownersOf(key.slot);
     if (key.isElement || !trees.complete || !owners.includes(ring.self)) return undefined;
-    if (isPromise(lastMessages.allDrained) || damage.isPossibleAmong(owners)) return undefined;
+    if (isPromise(lastMessages.allDrained)) return undefined;
     // A large collection is read every time, which keeps its change cursor valid. Without one, any
     // difference would cost a full transfer.
     const { collections } = replica.elements;
@@ -83,7 +83,7 @@ export class QuorumLoader {
       if (member === undefined) return undefined;
       members = members.length === 1 ? [ring.self, member] : [...members, member];
     }
-    return members;
+    return damage.isPossibleAmong(members) ? undefined : members;
   }
 
   /** Returns the quorum's record of a key, and merges the quorum's elements into the replica. */

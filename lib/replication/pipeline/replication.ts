@@ -340,7 +340,10 @@ export class Replication implements CommitWaiter, TimeoutListener {
     const { ring, system } = this.#deps;
     const waitedMs = system.clock.monotonicMs() - this.#startedAtMs;
     const isDue = (owner: number): boolean => !ring.isOverdue(owner, waitedMs);
-    return this.#owners.some((owner) => !this.#heard.includes(owner) && isDue(owner));
+    // A node that is still receiving the partition has nothing that its old owners lack.
+    return ring
+      .ownersOf(this.recordKey.slot)
+      .some((owner) => !this.#heard.includes(owner) && isDue(owner));
   }
 
   expire(): void {

@@ -16,6 +16,9 @@ import type { RecordKey } from '../../../storage/records/record-key.ts';
 import type { DamageTracker } from '../common/damage-tracker.ts';
 import type { TermsView } from '../common/deps.ts';
 
+/** An owner that has coordinated for this long is not part of a ring-wide restart in progress. */
+const establishedMs = 1000;
+
 interface ReadBeforeWriteDeps {
   readonly damage: DamageTracker;
   readonly lastMessages: Pick<FailedPeerDrain, 'hasRecentDisconnect' | 'allDrained'>;
@@ -54,5 +57,14 @@ export function countOwnersToRead(
   let up = 0;
   for (const owner of owners) if (ring.status(owner) === 'up') up += 1;
   const isStable = !terms.hasRecentStart && !lastMessages.hasRecentDisconnect;
-  return isStable && !damage.isPossibleAmong(owners) ? Math.min(up, preferredR) : up;
+  if (isStable && !damage.isPossibleAmong(owners)) return Math.min(up, preferredR);
+  // An owner that is still starting is slow. If the others have been serving without it, they go on
+  // doing so until it coordinates.
+  const serving = owners.filter(
+    (owner) => ring.status(owner) === 'up' && ring.isCoordinating(owner),
+  );
+  const isQuorum = serving.length >= preferredR && 2 * serving.length > owners.length;
+  const isEstablished = (owner: number): boolean => !terms.hasChangedWithin(owner, establishedMs);
+  const sufficeAlone = isQuorum && serving.includes(ring.self) && serving.every(isEstablished);
+  return sufficeAlone && !damage.isPossibleAmong(serving) ? serving.length : up;
 }
