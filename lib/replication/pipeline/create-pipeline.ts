@@ -5,7 +5,7 @@ import { NotCoordinator } from '../../base/errors.ts';
 import { msToClockTicks } from '../../model/causal/hybrid-clock.ts';
 import type { Coordinator } from '../coordinator/common/coordinator.ts';
 import { RequestBatcher } from '../coordinator/common/request-batcher.ts';
-import type { RingCoordinatorDeps } from '../coordinator/ring-coordinator.ts';
+import type { ReplicationComponents } from '../coordinator/ring-reader.ts';
 import type { UnackedPops } from '../transactions/unacked-pops.ts';
 import type { DirectCommitDeps } from './direct-commit.ts';
 import { DirectCommit } from './direct-commit.ts';
@@ -26,7 +26,7 @@ export interface PipelineComponents
 }
 
 export function createPipeline(
-  node: RingCoordinatorDeps,
+  node: ReplicationComponents,
   components: PipelineComponents,
 ): WritePipeline {
   const { counts, expiries, replica } = node;

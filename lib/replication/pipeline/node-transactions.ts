@@ -5,8 +5,8 @@ import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import { slotOf } from '../../model/ring/slots.ts';
 import type { KeyLocator } from '../../storage/records/record-key.ts';
 import type { Coordinator, KeysCoordinator } from '../coordinator/common/coordinator.ts';
-import type { RingCoordinatorDeps } from '../coordinator/ring-coordinator.ts';
 import { chooseFlushTimestamp } from '../coordinator/ring-flush.ts';
+import type { ReplicationComponents } from '../coordinator/ring-reader.ts';
 import type {
   DatabaseKey,
   Transaction,
@@ -58,7 +58,7 @@ export class NodeTransactions implements TransactionManager {
   }
 }
 
-type BackendDeps = Pick<RingCoordinatorDeps, 'locator' | 'replica' | 'settings' | 'system'>;
+type BackendDeps = Pick<ReplicationComponents, 'locator' | 'replica' | 'settings' | 'system'>;
 
 export function createSingleNodeBackend(
   deps: BackendDeps,
@@ -74,7 +74,7 @@ export function createSingleNodeBackend(
 }
 
 export function createRingBackend(
-  deps: RingCoordinatorDeps,
+  deps: ReplicationComponents,
   outside: Coordinator,
 ): TransactionBackend {
   const { leadership, locator, replica, ring, settings, system } = deps;

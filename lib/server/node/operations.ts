@@ -6,7 +6,6 @@ import type { Topology } from '../../cluster/membership/topology.ts';
 import type { PeerId, PeerRequestHandler } from '../../cluster/transport/transport.ts';
 import { wakesBlockedClients } from '../../commands/stream/stream-format.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
-import { LocalCoordinator } from '../../replication/coordinator/local-coordinator.ts';
 import type { MasterSlots } from '../../replication/coordinator/master-slots.ts';
 import {
   type PeerRequestCategory,
@@ -15,8 +14,9 @@ import {
 import { CollectionCatchUp } from '../../replication/coordinator/reads/catch-up.ts';
 import { DigestReads } from '../../replication/coordinator/reads/digest-reads.ts';
 import { ElementReads } from '../../replication/coordinator/reads/element-reads.ts';
-import type { RingCoordinatorDeps } from '../../replication/coordinator/ring-coordinator.ts';
-import { RingCoordinator } from '../../replication/coordinator/ring-coordinator.ts';
+import type { ReplicationComponents } from '../../replication/coordinator/ring-reader.ts';
+import { RingReader } from '../../replication/coordinator/ring-reader.ts';
+import { SingleNodeReader } from '../../replication/coordinator/single-node-reader.ts';
 import { storeCommits } from '../../replication/pipeline/commit-service.ts';
 import { createPipeline } from '../../replication/pipeline/create-pipeline.ts';
 import type { RunCommands } from '../../replication/pipeline/forward-service.ts';
@@ -58,7 +58,7 @@ export class Operations {
   readonly unackedPops: UnackedPops;
   /** Loads large collections and their missed updates before this node acts as coordinator. */
   readonly catchUp: CollectionCatchUp;
-  readonly #deps: RingCoordinatorDeps;
+  readonly #deps: ReplicationComponents;
   readonly #options: OperationsDeps;
   readonly #locks = new LockTable();
   readonly #grantor: LeaseGrantor;
@@ -67,7 +67,7 @@ export class Operations {
   readonly #transactionService: TransactionService;
   #isSingleNode: boolean;
 
-  constructor(deps: RingCoordinatorDeps, options: OperationsDeps) {
+  constructor(deps: ReplicationComponents, options: OperationsDeps) {
     this.#deps = deps;
     this.#options = options;
     this.#isSingleNode = options.topology.isSingleNode;
@@ -155,7 +155,7 @@ export class Operations {
   #createCoordinator(reads: DigestReads, origin: 'client' | 'nested'): Coordinator {
     const { counts, locator, mac, replica, ring, scanner, store } = this.#deps;
     const { ownSlots, topology } = this.#options;
-    const singleNode = new LocalCoordinator(replica, scanner, counts, {
+    const singleNode = new SingleNodeReader(replica, scanner, counts, {
       nodeName: () => ring.nameOf(ring.self),
       layout: () => ring.version,
       partitions: topology.identity.partitions,
@@ -169,7 +169,7 @@ export class Operations {
       locator,
       locks: this.#locks,
       singleNode,
-      ring: new RingCoordinator(this.#deps, reads, options),
+      ring: new RingReader(this.#deps, reads, options),
       isSingleNode: () => this.#isSingleNode,
       submit: (request) => this.#pipeline.submit(request),
     };
@@ -178,7 +178,7 @@ export class Operations {
 }
 
 /** Creates the queues of blocked clients, and wakes them when the replica's collections change. */
-function createWaitQueues({ replica, system }: RingCoordinatorDeps): WaitQueues {
+function createWaitQueues({ replica, system }: ReplicationComponents): WaitQueues {
   const waitQueues = new WaitQueues((run) => system.timers.soon(run));
   const { elements: watched } = replica;
   watched.onElement = (element, exists) => {

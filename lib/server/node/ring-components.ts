@@ -37,7 +37,7 @@ import type { OperationCounts } from '../../replication/coordinator/common/opera
 import { Throttle } from '../../replication/coordinator/common/throttle.ts';
 import { TimeoutQueue } from '../../replication/coordinator/common/timeout-queue.ts';
 import { UnreplicatedTransactions } from '../../replication/coordinator/common/unreplicated-transactions.ts';
-import type { RingCoordinatorDeps } from '../../replication/coordinator/ring-coordinator.ts';
+import type { ReplicationComponents } from '../../replication/coordinator/ring-reader.ts';
 import { readStartupBatchNumber } from '../../replication/handoff/node-rebuild.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import { deletedRecordsCounter } from '../../storage/records/counters.ts';
@@ -50,7 +50,7 @@ import type { ClientEndpoints } from './client-endpoints.ts';
 import type { DatabaseCount } from './database-count.ts';
 import { minWriteQuorum, watchOperationSettings } from './ring-settings.ts';
 
-export interface RingComponents extends RingCoordinatorDeps {
+export interface RingComponents extends ReplicationComponents {
   readonly membership: Membership;
   readonly leadership: Leadership;
   readonly terms: MemberTerms;

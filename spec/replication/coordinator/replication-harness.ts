@@ -35,7 +35,7 @@ import { OperationCounts } from '../../../lib/replication/coordinator/common/ope
 import { Throttle } from '../../../lib/replication/coordinator/common/throttle.ts';
 import { TimeoutQueue } from '../../../lib/replication/coordinator/common/timeout-queue.ts';
 import { UnreplicatedTransactions } from '../../../lib/replication/coordinator/common/unreplicated-transactions.ts';
-import type { RingCoordinatorDeps } from '../../../lib/replication/coordinator/ring-coordinator.ts';
+import type { ReplicationComponents } from '../../../lib/replication/coordinator/ring-reader.ts';
 import { HintedHandoff } from '../../../lib/replication/handoff/hinted-handoff.ts';
 import { PartitionBootstrap } from '../../../lib/replication/handoff/partition-bootstrap.ts';
 import { PartitionCleanup } from '../../../lib/replication/handoff/partition-cleanup.ts';
@@ -188,7 +188,7 @@ export class ReplicationTestNode {
   readonly name: string;
   readonly replicaHarness: ReplicaHarness;
   readonly topology: Topology;
-  readonly deps: RingCoordinatorDeps;
+  readonly deps: ReplicationComponents;
   readonly bootstrap: PartitionBootstrap;
   readonly offload: PartitionCleanup;
   readonly handoff: HintedHandoff;

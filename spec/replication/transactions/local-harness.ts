@@ -4,8 +4,8 @@ import { emptyBytes } from '../../../lib/base/bytes.ts';
 import { type MaybePromise, noop } from '../../../lib/base/maybe-promise.ts';
 import type { Coordinator } from '../../../lib/replication/coordinator/common/coordinator.ts';
 import { OperationCounts } from '../../../lib/replication/coordinator/common/operation-counts.ts';
-import { LocalCoordinator } from '../../../lib/replication/coordinator/local-coordinator.ts';
-import type { RingCoordinatorDeps } from '../../../lib/replication/coordinator/ring-coordinator.ts';
+import type { ReplicationComponents } from '../../../lib/replication/coordinator/ring-reader.ts';
+import { SingleNodeReader } from '../../../lib/replication/coordinator/single-node-reader.ts';
 import { createPipeline } from '../../../lib/replication/pipeline/create-pipeline.ts';
 import type { Forwarder } from '../../../lib/replication/pipeline/forwarder.ts';
 import { LockTable } from '../../../lib/replication/pipeline/lock-table.ts';
@@ -62,7 +62,7 @@ export class LocalTransactionHarness {
     const counts = new OperationCounts();
     const locks = new LockTable();
     const isSingleNode = (): boolean => this.isSingleNode;
-    const reader = new LocalCoordinator(replica, scanner, counts, {
+    const reader = new SingleNodeReader(replica, scanner, counts, {
       nodeName: () => 'n1',
       layout: () => 1,
       partitions: 1024,
@@ -91,7 +91,7 @@ export class LocalTransactionHarness {
       system: time.system(),
       settings: () => ({ limits }),
     };
-    const pipeline = createPipeline(deps as RingCoordinatorDeps, {
+    const pipeline = createPipeline(deps as ReplicationComponents, {
       forwarder: {} as Forwarder,
       quorum: {} as QuorumLoader,
       locks,

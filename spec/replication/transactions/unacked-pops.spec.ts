@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { Deferred } from '../../../lib/base/maybe-promise.ts';
-import type { RingCoordinatorDeps } from '../../../lib/replication/coordinator/ring-coordinator.ts';
+import type { ReplicationComponents } from '../../../lib/replication/coordinator/ring-reader.ts';
 import type { PoppedElements } from '../../../lib/replication/transactions/key-elements.ts';
 import { UnackedPops } from '../../../lib/replication/transactions/unacked-pops.ts';
 import { KeyLocator } from '../../../lib/storage/records/record-key.ts';
@@ -38,7 +38,7 @@ function createOwner({ resumedAtMs = 0 } = {}) {
     requeues += 1;
     return 1 as never;
   };
-  const pops = new UnackedPops(deps as unknown as RingCoordinatorDeps, () => ({ run }));
+  const pops = new UnackedPops(deps as unknown as ReplicationComponents, () => ({ run }));
   const requeuesAfter = async (ms: number): Promise<number> => {
     await time.advance(ms);
     return requeues;

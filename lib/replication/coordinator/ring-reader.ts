@@ -57,7 +57,7 @@ import { flushRing } from './ring-flush.ts';
 import { countRingKeys, randomKeyOfRing, scanRing } from './ring-scan.ts';
 import { countSlotReplicas } from './slot-replica-count.ts';
 
-export interface RingCoordinatorDeps {
+export interface ReplicationComponents {
   readonly system: System;
   readonly store: Store;
   readonly damage: DamageTracker;
@@ -105,7 +105,7 @@ export interface RingCoordinatorDeps {
   readonly deadline: TimeoutQueue;
 }
 
-export interface RingCoordinatorOptions {
+export interface RingReaderOptions {
   /** True for reads that are part of an admitted command, which could deadlock in the throttle. */
   readonly isNested: boolean;
   /**
@@ -115,13 +115,13 @@ export interface RingCoordinatorOptions {
   readonly masterSlots?: MasterSlots | undefined;
 }
 
-export class RingCoordinator implements KeyspaceReader, GroupReader {
-  readonly #deps: RingCoordinatorDeps;
-  readonly #options: RingCoordinatorOptions;
+export class RingReader implements KeyspaceReader, GroupReader {
+  readonly #deps: ReplicationComponents;
+  readonly #options: RingReaderOptions;
   readonly #reads: DigestReads;
   readonly #atomicReads: AtomicReads;
 
-  constructor(deps: RingCoordinatorDeps, reads: DigestReads, options: RingCoordinatorOptions) {
+  constructor(deps: ReplicationComponents, reads: DigestReads, options: RingReaderOptions) {
     this.#deps = deps;
     this.#reads = reads;
     this.#atomicReads = new AtomicReads(deps, reads, (key, start) => this.#run(key, start));

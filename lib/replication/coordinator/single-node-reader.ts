@@ -20,13 +20,13 @@ import type {
 import type { OperationCounts } from './common/operation-counts.ts';
 import { readReplicaVersion } from './common/replica-version.ts';
 
-export interface LocalCoordinatorOptions {
+export interface SingleNodeReaderOptions {
   readonly nodeName: () => string;
   /** The version of the layout. */
   readonly layout: () => number;
   readonly partitions: number;
   readonly locator: KeyLocator;
-  /** A keyed hash for record versions; see `RingCoordinatorDeps`. */
+  /** A keyed hash for record versions; see `ReplicationComponents`. */
   readonly mac: (bytes: Buffer) => Buffer;
   /** Reads one of the record counters maintained by storage/engine/store.ts. */
   readonly counter: (index: number) => number;
@@ -39,18 +39,18 @@ export interface LocalCoordinatorOptions {
 
 const singleNodeQuorum = { n: 1, r: 1, w: 1 } as const;
 
-export class LocalCoordinator implements KeyspaceReader {
+export class SingleNodeReader implements KeyspaceReader {
   readonly #replica: Replica;
   readonly #scanner: KeyScanner;
   readonly #counts: OperationCounts;
   readonly #locator: KeyLocator;
-  readonly #options: LocalCoordinatorOptions;
+  readonly #options: SingleNodeReaderOptions;
 
   constructor(
     replica: Replica,
     scanner: KeyScanner,
     counts: OperationCounts,
-    options: LocalCoordinatorOptions,
+    options: SingleNodeReaderOptions,
   ) {
     this.#replica = replica;
     this.#scanner = scanner;
