@@ -92,16 +92,4 @@ export const linearMutants: readonly Mutant[] = [
       },
     ],
   },
-  {
-    name: 'L8',
-    why: 'a transaction returns data that has not been replicated yet',
-    only: 'linear-crowd',
-    edits: [
-      {
-        file: 'lib/storage/replica/staged-record.ts',
-        find: 'return !this.#isReplicated && !this.isChanged;',
-        replace: 'return !this.#isReplicated && this.isChanged;',
-      },
-    ],
-  },
 ];

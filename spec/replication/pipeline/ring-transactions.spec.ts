@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { RedisError } from '../../../lib/base/errors.ts';
 import { winningSibling } from '../../../lib/model/causal/visibility.ts';
 import { coordinatorKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
 import { decodeCommits } from '../../../lib/replication/pipeline/commit-messages.ts';
@@ -16,7 +17,7 @@ import {
   ReplicationHarness,
   type ReplicationTestNode,
 } from '../coordinator/replication-harness.ts';
-import { executeOn, outcomeOf } from './pipeline-harness.ts';
+import { executeOn, outcomeOf, ownersOf, setTo } from './pipeline-harness.ts';
 
 const lateMs = 50;
 const readKinds = [pipelineKinds.checkLeaves, coordinatorKinds.compare, coordinatorKinds.read];
@@ -269,6 +270,36 @@ describe('a ring transaction', () => {
       expect(holders).to.be.at.least(2);
       await harness.end();
     }
+  });
+
+  it('writes back the value of a failed commit before revealing it', async () => {
+    const harness = await ReplicationHarness.of(1, 'abc');
+    const { recordKey } = locateKey(harness);
+    const [first, ...others] = ownersOf(harness, recordKey);
+    let isRefusing = true;
+    for (const node of others) {
+      for (const kind of [pipelineKinds.commit, coordinatorKinds.replicate]) {
+        const handler = node.handlers.get(kind);
+        node.handlers.set(kind, (request) => {
+          if (isRefusing) throw new RedisError('MISCONF the disk is full');
+          return handler?.(request) ?? Buffer.alloc(0);
+        });
+      }
+      // Background read repair must not be what delivers the value in time.
+      delayRequests(harness, node, coordinatorKinds.replicate, lateMs);
+    }
+    const countCopies = async (): Promise<number> => {
+      const records = await Promise.all(others.map((node) => node.read(recordKey)));
+      return records.filter(({ siblings }) => siblings.length > 0).length;
+    };
+    const write = outcomeOf(() => executeOn(first, recordKey, setTo('new')));
+    expect(await harness.time.run(write)).to.match(/^UNCERTAIN/);
+    expect(await countCopies()).to.equal(0);
+    isRefusing = false;
+    const result = transactionsOf(first).run({ keys: [{ db: 0, key }] }, readValue);
+    expect(await harness.time.run(Promise.resolve(result))).to.equal('it is new');
+    expect(await countCopies()).to.be.at.least(1);
+    await harness.end();
   });
 
   it('writes back an intact copy of a value that it read, even after writing many other keys', async () => {
