@@ -1,6 +1,6 @@
 /**
  * The list of all fuzz targets. LevelDB table files are tested separately
- * (`storage/level/table-check.spec.ts`).
+ * (`storage/engine/table-check.spec.ts`).
  */
 
 import { clientTargets } from './client-targets.ts';

@@ -119,8 +119,8 @@ export class SubscriptionFeed {
   }
 
   /**
-   * Schedules a resync. A member that rejects the update is an older version or is not serving, so
-   * it publishes nothing and need not be waited for.
+   * Schedules a resync. A member that rejects the update is not serving, so it publishes nothing
+   * and need not be waited for.
    */
   #onFailure(error: unknown): void {
     this.#waiting.unshift(...this.#awaitingAck.splice(0));

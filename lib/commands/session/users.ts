@@ -74,7 +74,7 @@ export class User {
   /** The user's name and rules, without passwords. Sent to peers that run the user's scripts. */
   get permissions(): string {
     if (this.#permissions !== undefined) return this.#permissions;
-    // Older members reject the names of newer commands.
+    // Rules for commands that only newer Redis versions have cannot affect a script.
     const portable = (selector: Selector): Selector => ({ ...selector, newerRules: new Map() });
     const [own, ...others] = this.#rights.selectors;
     const selectors = [portable(own), ...others.map(portable)] as const;

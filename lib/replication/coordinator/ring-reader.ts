@@ -57,6 +57,7 @@ import { flushRing } from './ring-flush.ts';
 import { countRingKeys, randomKeyOfRing, scanRing } from './ring-scan.ts';
 import { countSlotReplicas } from './slot-replica-count.ts';
 
+/** The components of a node that its readers and its write pipeline share. */
 export interface ReplicationComponents {
   readonly system: System;
   readonly store: Store;

@@ -106,11 +106,7 @@ export class DataMovement {
     this.#rebuild.begin();
   }
 
-  /**
-   * Resumes a wipe that a previous process left unfinished. That process may have adopted a layout
-   * while it waited. Members on older releases then see this node bootstrapping, assume that it was
-   * wiped, and no longer report its disk.
-   */
+  /** Resumes a wipe that a previous process left unfinished. */
   async resumeWipe(): Promise<void> {
     if (await hasUnfinishedWipe(this.#deps.store)) this.#rebuild.begin();
   }

@@ -285,15 +285,12 @@ export const metricGroups: readonly MetricGroup[] = [
       gauge('quorum_n', 'Replicas per key (N).'),
       gauge('quorum_r', 'Read quorum (R) of database 0.'),
       gauge('quorum_w', 'Write quorum (W) of database 0.'),
-      counter('reads', 'Single-record reads outside transactions.'),
+      counter('reads', 'Reads, including collection reads and read-only scripts.'),
       counter('reads_with_siblings', 'Reads that found concurrent values.'),
       counter('read_repairs', 'Stale replicas repaired by reads.'),
       counter('read_quorum_failures', 'Reads that failed to reach a quorum.'),
-      counter(
-        'writes',
-        'Single-record writes outside transactions. Collection writes are not counted.',
-      ),
-      counter('writes_sloppy', 'Single-record writes that needed a hint to reach their quorum.'),
+      counter('writes', 'Writes of any data type, including transactions and scripts.'),
+      counter('writes_sloppy', 'Record writes that needed a hint to reach their quorum.'),
       counter('writes_uncertain', 'Writes that failed but may have been applied.'),
       counter(
         'write_quorum_failures',

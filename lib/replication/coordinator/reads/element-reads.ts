@@ -224,7 +224,7 @@ export class ElementReads {
         this.#mergeDiffering(from, meta, page.elements),
       ]);
       if (next === undefined) break;
-      // Older releases restart the sync whenever the collection changes.
+      // Pages from different syncs cannot be combined.
       if (next.syncId !== syncId) return this.#readAll(member, meta, cacheKey);
       page = next;
     }
