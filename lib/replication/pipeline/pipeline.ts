@@ -11,6 +11,7 @@
  * promise other than its result.
  */
 
+import { RedisError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { OperationCounts } from '../coordinator/common/operation-counts.ts';
 import type { Throttle } from '../coordinator/common/throttle.ts';
@@ -27,6 +28,7 @@ import { Locker } from './locker.ts';
 import type { RouterDeps } from './router.ts';
 import { noCommonOwnerUp, Router } from './router.ts';
 import type { RequestListener, WriteRequest } from './write-request.ts';
+import { queueTimeouts } from './write-request.ts';
 
 export interface PipelineDeps extends RouterDeps, LockerDeps, LoaderDeps, ExecutorDeps {
   readonly counts: OperationCounts;
@@ -35,6 +37,8 @@ export interface PipelineDeps extends RouterDeps, LockerDeps, LoaderDeps, Execut
   readonly commits: { readonly singleNode: Commit; readonly ring: Commit };
   isSingleNode(): boolean;
 }
+
+const overloadedMessage = 'CLUSTERDOWN this node is overloaded; nothing was written';
 
 export class WritePipeline implements RequestListener {
   readonly #deps: PipelineDeps;
@@ -73,7 +77,14 @@ export class WritePipeline implements RequestListener {
       this.#route(request, request.arrivedAtMs);
       return;
     }
-    throttle.enqueue(request.slots[0] ?? 0, () => this.#route(request, system.clock.monotonicMs()));
+    request.sinceMs = request.arrivedAtMs;
+    throttle.enqueue(request.slots[0] ?? 0, () => {
+      const nowMs = system.clock.monotonicMs();
+      const maxWaitMs = queueTimeouts * this.#deps.settings().timeoutMs;
+      // The client may have given up by now, and made later writes through another node.
+      if (nowMs - request.arrivedAtMs > maxWaitMs) request.fail(new RedisError(overloadedMessage));
+      else this.#route(request, nowMs);
+    });
   }
 
   /** Starts the timeout, and forwards the request unless this node is to execute it. */

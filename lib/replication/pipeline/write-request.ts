@@ -50,8 +50,8 @@ export interface DeadlineDeps {
   readonly system: System;
 }
 
-/** While its queue advances, a transaction may wait for this many request timeouts. */
-const queueTimeouts = 2;
+/** While its queue advances, a request may wait for this many request timeouts. */
+export const queueTimeouts = 2;
 const noSlots: readonly number[] = [];
 
 export abstract class WriteRequest<T = unknown> implements TimeoutListener {

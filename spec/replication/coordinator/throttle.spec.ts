@@ -51,7 +51,7 @@ describe('Throttle', () => {
     expect(await measureConcurrency(() => 20)).to.equal(500);
     expect(await measureConcurrency(() => 200), 'high but constant latency').to.equal(500);
     expect(await measureConcurrency((open) => 1 + open), 'a busy ring').to.be.within(90, 300);
-    expect(await measureConcurrency((open) => 1 + open * 10), 'an overloaded ring').to.equal(32);
+    expect(await measureConcurrency((open) => 1 + open * 10), 'an overloaded ring').to.equal(64);
   });
 
   it('starts operations up to the limit and queues the rest in order', async () => {
@@ -118,7 +118,7 @@ describe('a full throttle', () => {
 
   it('admits more operations in order while none completes, up to its maximum', async () => {
     const { time, started } = fill(100);
-    expect(started).to.have.length(32);
+    expect(started).to.have.length(64);
     await time.advance(5000);
     expect(started).to.deep.equal(Array.from({ length: 100 }, (_, at) => at));
   });
@@ -128,7 +128,7 @@ describe('a full throttle', () => {
     for (let completed = 1; completed <= 20; completed += 1) {
       await time.advance(20);
       throttle.release(400);
-      expect(started).to.have.length(32 + completed);
+      expect(started).to.have.length(64 + completed);
     }
   });
 

@@ -53,6 +53,26 @@ describe('the write pipeline', () => {
     return `${prefix} after ${Math.round((harness.time.nowMs - sinceMs) / node.deps.settings().timeoutMs)}`;
   }
 
+  it('refuses a request that has waited too long for admission, and returns its permit', async () => {
+    const { settings, throttle } = node.deps;
+    let admit = (): void => undefined;
+    let released = 0;
+    Object.assign(throttle, {
+      tryAcquire: () => false,
+      enqueue: (_slot: number, start: () => void) => {
+        admit = start;
+      },
+      release: () => {
+        released += 1;
+      },
+    });
+    const outcome = outcomeOf(() => node.operations.coordinator.update(0, key, increment));
+    await harness.time.advance(2 * settings().timeoutMs + 1);
+    admit();
+    expect(await harness.time.run(outcome)).to.match(/overloaded/);
+    expect(released).to.equal(1);
+  });
+
   it('stores queued edits of a string as one write, and gives each its own result', async () => {
     const release = await holdKey(harness, recordKey);
     const store = peer.handlers.get(pipelineKinds.commit);

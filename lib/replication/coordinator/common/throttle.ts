@@ -32,7 +32,7 @@ export interface ThrottleOptions {
   readonly longWaits: WaitTracker;
 }
 
-const minLimit = 32;
+const minLimit = 64;
 /**
  * Fractions of the timeout: the latency tolerated above the baseline, and the cap on the baseline.
  */
