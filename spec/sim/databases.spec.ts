@@ -81,16 +81,14 @@ describe('changing the number of databases', () => {
     expect(await inDb(ring, 1, 20, 'GET', 'k')).to.equal('v');
   });
 
-  it('adds databases only once every member is upgraded', async function () {
-    let released = await loadReleasedNode();
+  it('adds databases while a member still runs the previous release', async function () {
+    const released = await loadReleasedNode();
     if (released === undefined) this.skip();
     const program = (node: number) => (node === 2 ? released : undefined);
     const ring = await new SimRing(1, { nodes: 3, program }).bootstrap();
     await restart(ring, 0, 32);
-    expect(await inDb(ring, 0, 20, 'SET', 'k', 'v')).to.equal(outOfRange);
-    released = undefined;
-    await restart(ring, 2);
-    expect(await inDb(ring, 2, 20, 'SET', 'k', 'v')).to.equal('+OK');
+    expect(await inDb(ring, 0, 20, 'SET', 'k', 'v')).to.equal('+OK');
+    expect(await inDb(ring, 2, 20, 'GET', 'k')).to.equal('v');
   });
 
   it('converges when a member misses the change or a flush', async () => {
