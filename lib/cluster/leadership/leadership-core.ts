@@ -27,7 +27,7 @@ export type Phase =
   | 'abandoning'
   /** Tells the members to switch to the next owner. */
   | 'announcing'
-  /** Waits until the members have received its replies. */
+  /** Waits until the other members have received this node's replies. */
   | 'flushing'
   /** Lets requests that were sent before the step-down arrive. */
   | 'resting'

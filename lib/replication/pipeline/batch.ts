@@ -31,7 +31,7 @@ export class Batch {
   readonly maxR: number = 0;
   readonly usesDefaultR: boolean = false;
   readonly usesSummaries: boolean = true;
-  /** Undefined for a request that executes without locks. */
+  /** The holder of the locks, or undefined if the batch executes without any. */
   readonly owner: BatchOwner | undefined;
   /** Set if the keys were locked through a lease. */
   lease: Lease | undefined;

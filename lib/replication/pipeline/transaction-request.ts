@@ -88,7 +88,7 @@ export class TransactionRequest<T = unknown> extends WriteRequest<T> {
 
   plainValueAt(index: number): VisibleValue | undefined {
     const { keys, plainSets } = this.options;
-    // With a repeated key, the indexes no longer match.
+    // Duplicates are removed from `recordKeys`, so its indexes would select the wrong values.
     if (plainSets === undefined || keys.length !== this.recordKeys.length) return undefined;
     return { bytes: plainSets.valueAt(index), expireAtMs: 0 };
   }
