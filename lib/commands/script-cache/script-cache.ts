@@ -4,6 +4,7 @@
  * source create a new script with every call. Scripts forwarded to another member are cached too:
  * the client will follow up with EVALSHA, and that member may be down by then.
  */
+
 import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import type { Script } from '../../redis/lua/host.ts';
@@ -12,6 +13,7 @@ import { sha1 } from '../../redis/lua/sha1.ts';
 import type { ScriptSources } from '../../replication/transactions/script-exchange.ts';
 
 export const maxEvalScripts = 500;
+const maxRecentSources = 64;
 
 export interface CachedScript {
   readonly script: Script;
@@ -24,8 +26,8 @@ export class ScriptCache implements ScriptSources {
   readonly #evaluated = new Map<string, CachedScript>();
   /** Uncompiled sources of scripts forwarded to other nodes, least recently sent first. */
   readonly #forwarded = new Map<string, Buffer>();
-  /** The last match of `peekBySource`. Comparing a source is much cheaper than hashing it. */
-  #recent: { readonly sha1: string; readonly source: Buffer } | undefined;
+  /** Recently used sources, by `recentIndex`. Comparing a source is much cheaper than hashing it. */
+  readonly #recent = new Map<number, { readonly sha1: string; readonly source: Buffer }>();
 
   get count(): number {
     return this.#loaded.size + this.#evaluated.size;
@@ -63,13 +65,19 @@ export class ScriptCache implements ScriptSources {
   peekBySource(source: Buffer): Buffer | undefined {
     const name = this.#sha1Of(source);
     const cached = this.peek(name);
-    if (cached !== undefined && cached !== this.#recent?.source)
-      this.#recent = { sha1: name, source: cached };
+    if (cached !== undefined) this.#remember(name, cached);
     return cached;
   }
 
   #sha1Of(source: Buffer): string {
-    return this.#recent?.source.equals(source) ? this.#recent.sha1 : sha1(source);
+    const recent = this.#recent.get(recentIndex(source));
+    return recent?.source.equals(source) ? recent.sha1 : sha1(source);
+  }
+
+  /** `source` must be the cache's own copy. */
+  #remember(sha1: string, source: Buffer): void {
+    const index = recentIndex(source);
+    if (this.#recent.get(index)?.source !== source) this.#recent.set(index, { sha1, source });
   }
 
   /** Caches the source of a script that is being forwarded to another member. */
@@ -97,11 +105,13 @@ export class ScriptCache implements ScriptSources {
    */
   add(source: Buffer, origin: 'loaded' | 'evaluated'): Script {
     const name = this.#sha1Of(source);
-    const cached = this.find(name) ?? { script: compileScript(source), source: ownedCopy(source) };
+    const found = this.find(name);
+    const cached = found ?? { script: compileScript(source), source: ownedCopy(source) };
     if (origin === 'loaded') {
       this.#evaluated.delete(name);
       this.#loaded.set(name, cached);
-    } else if (!this.#loaded.has(name)) putLru(this.#evaluated, name, cached);
+    } else if (found === undefined) putLru(this.#evaluated, name, cached);
+    this.#remember(name, cached.source);
     return cached.script;
   }
 
@@ -109,7 +119,7 @@ export class ScriptCache implements ScriptSources {
     this.#loaded.clear();
     this.#evaluated.clear();
     this.#forwarded.clear();
-    this.#recent = undefined;
+    this.#recent.clear();
   }
 
   #compileForwarded(sha1: string): CachedScript | undefined {
@@ -131,4 +141,8 @@ function putLru<T>(scripts: Map<string, T>, sha1: string, script: T): void {
   if (scripts.size <= maxEvalScripts) return;
   const [oldest] = scripts.keys();
   if (oldest !== undefined) scripts.delete(oldest);
+}
+
+function recentIndex({ length }: Buffer): number {
+  return length % maxRecentSources;
 }
