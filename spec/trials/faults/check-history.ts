@@ -1,4 +1,5 @@
 /** Checks the history of a fault run against the guarantees of each workload. */
+
 import { checkCart } from './cart.ts';
 import { checkQueue, checkSession, checkSet } from './collections.ts';
 import { groupByKey, isMutation, type Operation } from './history.ts';
@@ -175,6 +176,8 @@ function checkBankKey({ key, reads, last }: KeyHistory, totals: Totals): void {
     if (sum === 0) continue;
     const when = `after ${(atMs / 1000).toFixed(1)} s`;
     totals.miscounted.push(`${key} had ${found.join(' + ')} = ${sum} at n${node + 1} ${when}`);
+    // Every later read would report the same lost update again.
+    return;
   }
 }
 
