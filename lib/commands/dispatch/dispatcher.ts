@@ -201,9 +201,7 @@ export class Dispatcher implements Dispatch {
     // The paused command may be CLIENT REPLY ON, so decide whether to suppress its reply only after
     // it has run.
     const isHeld = session.isPaused && session.replies === 'off';
-    return isHeld
-      ? andThen(reply, (late) => applyReplyMode(session, late))
-      : applyReplyMode(session, reply);
+    return isHeld ? applyReplyModeLater(session, reply) : applyReplyMode(session, reply);
   }
 
   /**
@@ -269,16 +267,8 @@ export class Dispatcher implements Dispatch {
         : this.#rejectionOf(session, entry, rawArgs, sinceMs);
     if (refusal !== undefined || entry === undefined) return this.#reject(session, entry, refusal);
     const isNew = sinceMs === undefined;
-    if (isNew && this.#pause.mustWait(session, mayWrite(session, entry, 'mayReplicate'))) {
-      // As in Redis, a paused request is dropped if its client disconnects before the pause ends.
-      if (!session.mayBlock) return session.closeWithoutReply();
-      const owned = retainArguments(rawArgs);
-      session.isPaused = true;
-      return this.#pause.resumed.then(() => {
-        session.isPaused = false;
-        return session.isDisconnected ? noReply : this.#admit(session, entry, owned);
-      });
-    }
+    if (isNew && this.#pause.mustWait(session, mayWrite(session, entry, 'mayReplicate')))
+      return this.#admitAfterPause(session, entry, rawArgs);
     const args = entry.withCanonicalName(rawArgs);
     if (session.queue !== undefined && !neverQueued.has(entry.fullName)) {
       return this.#enqueue(session, session.queue, { entry, args: retainArguments(args) });
@@ -290,6 +280,21 @@ export class Dispatcher implements Dispatch {
     );
     if (session.caching !== undefined) resetCachingAfter(session, entry, reply);
     return reply;
+  }
+
+  #admitAfterPause(
+    session: Session,
+    entry: CommandEntry,
+    rawArgs: readonly Buffer[],
+  ): MaybePromise<Reply> {
+    // As in Redis, a paused request is dropped if its client disconnects before the pause ends.
+    if (!session.mayBlock) return session.closeWithoutReply();
+    const owned = retainArguments(rawArgs);
+    session.isPaused = true;
+    return this.#pause.resumed.then(() => {
+      session.isPaused = false;
+      return session.isDisconnected ? noReply : this.#admit(session, entry, owned);
+    });
   }
 
   #unknownCommandError(args: readonly Buffer[]): string {
@@ -425,4 +430,8 @@ function applyReplyMode(session: Session, reply: MaybePromise<Reply>): MaybeProm
 /** Push replies, such as SUBSCRIBE confirmations, are never suppressed. */
 function suppress(reply: Reply): Reply {
   return reply instanceof PushReply || reply instanceof ReplySequence ? reply : noReply;
+}
+
+function applyReplyModeLater(session: Session, reply: MaybePromise<Reply>): MaybePromise<Reply> {
+  return andThen(reply, (late) => applyReplyMode(session, late));
 }

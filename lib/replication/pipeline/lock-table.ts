@@ -40,6 +40,10 @@ export class LockTable {
     return this.#holders.size === 0;
   }
 
+  areFree(lockIds: readonly number[]): boolean {
+    return !lockIds.some((id) => this.#holders.has(id));
+  }
+
   holderOf(lockId: number): LockRequest | undefined {
     return this.#holders.size === 0 ? undefined : this.#holders.get(lockId);
   }

@@ -61,8 +61,7 @@ export class Locker {
   /** True if the request needs no quorum read, and would get its locks immediately. */
   isUncontended(request: WriteRequest): boolean {
     const { locks } = this.#deps;
-    if (request.isSingleNode)
-      return locks.isEmpty || lockIdsOf(request).every((id) => locks.holderOf(id) === undefined);
+    if (request.isSingleNode) return locks.isEmpty || locks.areFree(lockIdsOf(request));
     const slot = request.slots.length === 1 ? request.slots[0] : undefined;
     if (request.access !== 'overwrite' || slot === undefined) return false;
     return locks.holderOf(slot) === undefined && this.#needsNoLease(slot);

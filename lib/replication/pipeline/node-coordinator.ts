@@ -85,8 +85,18 @@ export class NodeCoordinator implements Coordinator, MultiKeyAccess {
     key: Buffer,
     options?: PlainReadOptions,
   ): MaybePromise<VisibleValue | undefined> {
+    return this.#hasQueuedWrites()
+      ? this.#readAfterWrites(db, key, options)
+      : this.#reader().read(db, key, options);
+  }
+
+  /** Separate from `read`, so that an uncontended read allocates no closure. */
+  #readAfterWrites(
+    db: number,
+    key: Buffer,
+    options: PlainReadOptions | undefined,
+  ): MaybePromise<VisibleValue | undefined> {
     const reader = this.#reader();
-    if (!this.#hasQueuedWrites()) return reader.read(db, key, options);
     return this.#afterWrites(key, (owned) => reader.read(db, owned, options));
   }
 

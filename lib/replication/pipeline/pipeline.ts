@@ -73,10 +73,13 @@ export class WritePipeline implements RequestListener {
       return;
     }
     request.arrivedAtMs = system.clock.monotonicMs();
-    if (request.origin !== 'client' || throttle.tryAcquire()) {
+    if (request.origin !== 'client' || throttle.tryAcquire())
       this.#route(request, request.arrivedAtMs);
-      return;
-    }
+    else this.#awaitPermit(request);
+  }
+
+  #awaitPermit(request: WriteRequest): void {
+    const { system, throttle } = this.#deps;
     request.sinceMs = request.arrivedAtMs;
     throttle.enqueue(request.slots[0] ?? 0, () => {
       const nowMs = system.clock.monotonicMs();

@@ -2,22 +2,22 @@
  * Encodes a key's new record as a row and submits it together with the matching cleanup index,
  * counter and Merkle tree updates. In-memory observers are notified in the same tick.
  */
+
 import { emptyBytes } from '../../base/bytes.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import type { HybridClock } from '../../model/causal/hybrid-clock.ts';
-import type { Record } from '../../model/causal/record.ts';
 import { newWinnerView } from '../../model/causal/record-codec.ts';
 import { emptyVersionVector } from '../../model/causal/version-vector.ts';
 import type { StoreChange } from '../engine/batch-row.ts';
 import { type ActorAllocator, ElementActorAllocator } from '../records/actor-allocator.ts';
-import { addCleanupIndexChanges, statusAfterOverwrite } from '../records/cleanup-index.ts';
+import { addCleanupIndexChanges } from '../records/cleanup-index.ts';
 import { countedElementState, countedRecordState, counterChanges } from '../records/counters.ts';
 import { CurrentRow, type DotSource } from '../records/current-record.ts';
 import type { FlushTimestamps } from '../records/flush-timestamps.ts';
 import { storedCollectionKind } from '../records/meta-row.ts';
 import type { RecordKey } from '../records/record-key.ts';
-import { computeRecordStatus, type RecordStatus } from '../records/record-state.ts';
+import type { RecordStatus } from '../records/record-state.ts';
 import {
   encodeRecordRow,
   maxTimestampInRow,
@@ -29,7 +29,6 @@ import type { VectorPruneCandidates } from './prune-candidates.ts';
 import { PurgedKeyTimestamps } from './purged-key-timestamps.ts';
 import type { RecordObserver } from './rows/record-observer.ts';
 import type { RowSink } from './rows/row-batch.ts';
-import type { StoredKey } from './staged-record.ts';
 
 export interface RecordWriterOptions {
   readonly system: System;
@@ -80,20 +79,6 @@ export class RecordWriter {
       current.elements = collection?.seen ?? emptyVersionVector;
     }
     return current;
-  }
-
-  /** Replaces `row` with `record`, computing the new record state and cleanup time. */
-  replace<T>(
-    sink: RowSink<T>,
-    recordKey: RecordKey,
-    row: Buffer | undefined,
-    current: Pick<StoredKey, 'localActors' | 'nowMs'>,
-    record: Record,
-  ): T {
-    const { localActors, nowMs } = current;
-    const before = row && readRecordStatus(row);
-    const { state, dueAtMs } = statusAfterOverwrite(before, computeRecordStatus(record, nowMs));
-    return this.write(sink, recordKey, row, { state, dueAtMs, localActors, record });
   }
 
   /**
