@@ -54,6 +54,7 @@ const capabilityNames = [
   'pipeline',
   // Makes `members_outdated` count the members that run 0.2.0.
   'version-0.3',
+  'sloppy-writes',
 ] as const;
 export type Capability = (typeof capabilityNames)[number];
 

@@ -22,6 +22,7 @@ export class TransactionAttempt implements Transaction {
    */
   failure: unknown;
   failsOnStall = false;
+  isSloppy = false;
   /** The last command started before the run became speculative, and its step number. */
   lastValidCommand: StepCommand = noStepCommand;
   lastValidStep = 0;

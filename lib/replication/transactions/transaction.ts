@@ -76,6 +76,11 @@ export interface Transaction {
   heartbeat(steps?: number): void;
   /** True if this run will be discarded, and continues only to discover the keys that it needs. */
   readonly isSpeculative: boolean;
+  /**
+   * True if the transaction runs without a read quorum. It may then see only part of a key's data,
+   * or none of it.
+   */
+  readonly isSloppy: boolean;
   /** True if an earlier attempt already ran and counted the current step. */
   readonly isRepeating: boolean;
   /** True if an attempt issued a different command than the previous attempt. */
