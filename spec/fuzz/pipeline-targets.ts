@@ -5,6 +5,7 @@ import { ByteWriter } from '../../lib/base/byte-writer.ts';
 import { emptyBytes } from '../../lib/base/bytes.ts';
 import { StoreError } from '../../lib/base/errors.ts';
 import type { UpdateResult } from '../../lib/replication/coordinator/common/coordinator.ts';
+import { quorumPolicy } from '../../lib/replication/coordinator/common/quorum-policy.ts';
 import { decodeCommits, encodeCommit } from '../../lib/replication/pipeline/commit-messages.ts';
 import type {
   ForwardedKeyWrite,
@@ -55,10 +56,23 @@ const writes: readonly ForwardedKeyWrite[] = [
 
 function keyRequestOf(write: ForwardedKeyWrite, index: number): ForwardedRequest {
   const header = { recordKey: sampleRecordKey(index), layout: 3, flushTimestamp: 77 };
-  return { ...header, write, timeoutMs: 450, w: 2, r: 3, skipsLease: index % 2 === 0 };
+  return {
+    ...header,
+    write,
+    timeoutMs: 450,
+    policy: quorumPolicy(false, 'owner'),
+    w: 2,
+    r: 3,
+    skipsLease: index % 2 === 0,
+  };
 }
 
-const commands = { commands: bytes, timeoutMs: 450, traits: { overwrites: true } };
+const commands = {
+  commands: bytes,
+  timeoutMs: 450,
+  policy: quorumPolicy(false, 'owner'),
+  traits: { overwrites: true },
+};
 
 function popOf(count: number): PopEntry {
   const elements = generateArray(count, (index) => ({ name: `${index}`, value: 'job' }));

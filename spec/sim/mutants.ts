@@ -405,8 +405,8 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/handoff/hinted-handoff.ts',
-        find: 'this.#pushAndRemove(target, hint, owners)',
-        replace: 'this.#pushAndRemove(target, hint, [])',
+        find: 'this.#pushAndRemove(target, batch, owners)',
+        replace: 'this.#pushAndRemove(target, batch, [])',
       },
     ],
   },

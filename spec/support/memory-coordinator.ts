@@ -26,6 +26,7 @@ import {
   type UpdateResult,
   type WriteOptions,
 } from '../../lib/replication/coordinator/common/coordinator.ts';
+import type { Quorum } from '../../lib/replication/coordinator/common/quorum-policy.ts';
 import {
   executePut,
   executeUpdate,
@@ -55,8 +56,8 @@ export class MemoryCoordinator implements Coordinator {
   readonly keyErrors = new Map<string, Error>();
   /** The options of every operation so far, so that tests can assert on R, W and the context. */
   readonly recordedOptions: {
-    readonly r?: number;
-    readonly w?: number;
+    readonly r?: number | undefined;
+    readonly w?: number | undefined;
     readonly context?: VersionVector | undefined;
   }[] = [];
   readonly #records = new Map<number, Map<string, Record>>();
@@ -70,9 +71,16 @@ export class MemoryCoordinator implements Coordinator {
     this.#n = n;
   }
 
-  quorum(): { readonly n: number; readonly r: number; readonly w: number } {
+  quorum(): Quorum {
     const majority = Math.floor(this.#n / 2) + 1;
-    return { n: this.#n, r: majority, w: majority };
+    return {
+      n: this.#n,
+      r: majority,
+      w: majority,
+      configuredW: majority,
+      strict: false,
+      sloppyIncrements: false,
+    };
   }
 
   read(db: number, key: Buffer, options?: ReadOptions): MaybePromise<VisibleValue | undefined> {

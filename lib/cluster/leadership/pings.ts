@@ -16,7 +16,8 @@
  *   varint capabilities common to all members |
  *   u8 1 if the sender may have lost records (common/damage-tracker.ts) |
  *   u8 1 if this process has wiped its disk (replication/handoff/node-rebuild.ts) |
- *   u8 1 if its disk is full (full-disks.ts) | client endpoint (model/ring/client-endpoint.ts)
+ *   u8 1 if its disk is full (full-disks.ts) | client endpoint (model/ring/client-endpoint.ts) |
+ *   u8 1 if it holds hints of sloppy writes
  *
  * There is one flush timestamp per database, so n is also the sender's number of databases.
  *
@@ -55,6 +56,7 @@ export interface PingsOptions {
   /** True if this node may have lost records. */
   isDamaged(): boolean;
   isDiskFull?(): boolean;
+  holdsSloppyWrites?(): boolean;
   /** Receives the capabilities, term and health flags from each ping. */
   onAnnouncement(member: number, report: PeerAnnouncement): void;
 }
@@ -64,6 +66,7 @@ export interface PeerAnnouncement {
   readonly nonce: number;
   readonly capabilities: CapabilitySet;
   readonly isDiskFull?: true;
+  readonly holdsSloppyWrites?: true;
   readonly term: Term;
   /** Round-trip time from the sender to its nearest member, if known. */
   readonly nearestMs: number | undefined;
@@ -121,6 +124,7 @@ export class Pings {
       .byte(isWiped ? 1 : 0)
       .byte(this.#options.isDiskFull?.() === true ? 1 : 0)
       .bytes(endpoint)
+      .byte(this.#options.holdsSloppyWrites?.() === true ? 1 : 0)
       .finish();
   }
 
@@ -147,6 +151,7 @@ export class Pings {
     const isWiped = reader.byte() === 1;
     const isDiskFull = reader.byte() === 1;
     const optional = reader.isAtEnd ? {} : { endpoint: readEndpoint(reader) };
+    const holdsSloppyWrites = !reader.isAtEnd && reader.byte() === 1;
     this.#options.onProgress(member, { disk, isWiped, progress, sentAfterMs });
     this.#options.databases.raiseTo(flushTimestamps.length);
     for (const [db, timestamp] of flushTimestamps.entries())
@@ -164,6 +169,7 @@ export class Pings {
       common,
       isDamaged,
       ...optional,
+      ...(holdsSloppyWrites && { holdsSloppyWrites }),
       ...(isDiskFull && { isDiskFull }),
     });
   }

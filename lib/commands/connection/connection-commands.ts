@@ -2,6 +2,7 @@
  * Commands that manage a connection's user, protocol version and selected database. Error messages
  * and the order of validation match Redis 7.
  */
+
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import {
@@ -144,6 +145,8 @@ function reset(call: CommandContext): Reply {
   session.replies = 'on';
   session.r = undefined;
   session.w = undefined;
+  session.strict = undefined;
+  session.sloppyIncrements = undefined;
   session.contexts = undefined;
   return new SimpleString('RESET');
 }

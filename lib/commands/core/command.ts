@@ -9,6 +9,7 @@ import { mapResult } from '../../base/maybe-promise.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import { ErrorReply } from '../../redis/resp/reply.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
+import type { QuorumPolicy } from '../../replication/coordinator/common/quorum-policy.ts';
 import type { Transaction } from '../../replication/transactions/transaction.ts';
 import type { Diagnostics } from '../diagnostics/diagnostics.ts';
 import type { Statistics } from '../diagnostics/statistics.ts';
@@ -55,6 +56,8 @@ export interface CommandContext {
   readonly batched: boolean;
   /** The enclosing transaction, if any. Its `coordinator` returns results synchronously. */
   readonly txn: Transaction | undefined;
+  /** Applies to all reads and writes of the request. */
+  readonly policy: QuorumPolicy;
 }
 
 /**
@@ -130,6 +133,7 @@ export class CommandEntry implements CommandMetadata {
   readonly notInScripts: boolean;
   /** True if `rename-command` applies to this command or its parent. */
   readonly isRenamed: boolean;
+  readonly sloppy: Command['sloppy'];
   readonly #path: NonNullable<Command['path']>;
   readonly #handler: Handler;
   readonly #statistics: Statistics;
@@ -157,6 +161,7 @@ export class CommandEntry implements CommandMetadata {
     this.withoutAuth = row.flags.includes('no_auth');
     this.notInMulti = row.flags.includes('no_multi');
     this.notInScripts = row.flags.includes('noscript');
+    this.sloppy = row.sloppy;
     this.#path = row.path ?? (this.#isReadOnly ? 'read' : 'change');
     this.#handler = row.handler ?? (() => new ErrorReply(wrongArgumentCount(fullName)));
     this.#statistics = statistics;

@@ -18,6 +18,11 @@ import {
   ReplySequence,
 } from '../../redis/resp/reply.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
+import {
+  defaultPolicy,
+  type QuorumPolicy,
+  quorumPolicy,
+} from '../../replication/coordinator/common/quorum-policy.ts';
 import type { TransactionTraits } from '../../replication/transactions/transaction.ts';
 import { logAclDenial } from '../acl/denials.ts';
 import { aclDenialMessage, checkSessionPermissions } from '../acl/permissions.ts';
@@ -28,6 +33,7 @@ import type { CommandDeps } from '../core/deps.ts';
 import type { Dispatch } from '../core/dispatch.ts';
 import { Diagnostics } from '../diagnostics/diagnostics.ts';
 import { Statistics } from '../diagnostics/statistics.ts';
+import { commandPolicy } from '../keyspace/sloppy-commands.ts';
 import type { CommandMetadata } from '../metadata/command-metadata.ts';
 import { largeRequestArguments, type PipelineOverlap } from '../metadata/command-metadata.ts';
 import { resetCachingAfter } from '../notifications/client-tracking.ts';
@@ -174,9 +180,10 @@ export class Dispatcher implements Dispatch {
     body: Buffer,
     traits?: TransactionTraits,
     deadlineMs?: number,
+    policy?: QuorumPolicy,
   ): MaybePromise<Buffer> {
     return runForwardedBatch(
-      this.#newCall(createPeerSession(this.#deps)),
+      this.#newCall(createPeerSession(this.#deps), policy),
       body,
       traits,
       deadlineMs,
@@ -273,7 +280,10 @@ export class Dispatcher implements Dispatch {
     if (session.queue !== undefined && !neverQueued.has(entry.fullName)) {
       return this.#enqueue(session, session.queue, { entry, args: retainArguments(args) });
     }
-    const call = this.#callOf(session);
+    const policy = this.#deps.cluster.isMultiNode
+      ? commandPolicy(this.#coordinator, session, entry, args)
+      : quorumPolicy(session.strict, 'nowhere');
+    const call = this.#callOf(session, policy);
     const reply = entry.run(
       call,
       args.length > largeRequestArguments ? retainArguments(args) : args,
@@ -378,13 +388,14 @@ export class Dispatcher implements Dispatch {
    * Reuses the previous context when possible, because a connection's requests tend to arrive in
    * bursts.
    */
-  #callOf(session: Session): CommandContext {
-    if (this.#lastCall?.session === session) return this.#lastCall;
-    this.#lastCall = this.#newCall(session);
+  #callOf(session: Session, policy = defaultPolicy): CommandContext {
+    if (this.#lastCall?.session === session && this.#lastCall.policy === policy)
+      return this.#lastCall;
+    this.#lastCall = this.#newCall(session, policy);
     return this.#lastCall;
   }
 
-  #newCall(session: Session): CommandContext {
+  #newCall(session: Session, policy = defaultPolicy): CommandContext {
     return {
       session,
       coordinator: this.#coordinator,
@@ -399,6 +410,7 @@ export class Dispatcher implements Dispatch {
       diagnostics: this.diagnostics,
       batched: false,
       txn: undefined,
+      policy,
     };
   }
 }

@@ -3,6 +3,7 @@
  * not appear in statistics, MONITOR or SLOWLOG.
  */
 
+import { defaultPolicy } from '../../replication/coordinator/common/quorum-policy.ts';
 import type { CommandContext } from '../core/command.ts';
 import { CommandIndex } from '../core/command.ts';
 import { Diagnostics } from '../diagnostics/diagnostics.ts';
@@ -32,6 +33,7 @@ export function createInternalContext(call: CommandContext): CommandContext {
     coordinator: deps.keyspace.coordinator,
     batched: false,
     txn: undefined,
+    policy: defaultPolicy,
   };
 }
 

@@ -3,6 +3,7 @@
  * clients, so these subcommands fetch, merge, compare and describe contexts without reading or
  * writing a value.
  */
+
 import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { andThen } from '../../base/maybe-promise.ts';
@@ -26,7 +27,7 @@ const get: Handler = (call, args) => {
   const { session, coordinator, deps } = call;
   const { db, r } = session;
   const key = ownedCopy(argument(args, 2));
-  return andThen(coordinator.readRecord(db, key, r === undefined ? {} : { r }), (record) =>
+  return andThen(coordinator.readRecord(db, key, { r, strict: call.policy.strict }), (record) =>
     deps.keyspace.contexts.seal(db, key, record?.vv ?? emptyVersionVector),
   );
 };

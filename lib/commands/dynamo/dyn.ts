@@ -3,6 +3,7 @@
  * causal context, writing with a context to resolve conflicts, per-connection quorums, and key
  * placement.
  */
+
 import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
@@ -32,6 +33,7 @@ import {
 import { version } from '../transactions/key-versions.ts';
 import { contextCommand } from './dyn-context.ts';
 import { explainElement, getElement, hasFieldOption } from './dyn-element.ts';
+import { dynPolicy } from './dyn-policy.ts';
 import { ringCommand } from './dyn-ring.ts';
 
 /** Parses the value of an `R n` or `W n` option, which must be between 1 and N. */
@@ -53,7 +55,7 @@ const dynGet: Handler = (call, args) => {
     else if (options.take('local')) local = true;
     else options.reject();
   }
-  const readOptions: ReadOptions = { local, ...(r !== undefined && { r }) };
+  const readOptions: ReadOptions = { local, r, strict: call.policy.strict };
   return andThen(coordinator.readRecord(session.db, key, readOptions), (record) =>
     record === undefined ? null : siblingsReply(call, record, seal),
   );
@@ -244,6 +246,15 @@ export const dynCommands: readonly Command[] = [
     summary: 'Get or set the read and write quorums of this connection',
     syntax: '[R n] [W n]',
     handler: dynQuorum,
+  },
+  {
+    ...common,
+    name: 'dyn.policy',
+    arity: -1,
+    flags: ['noscript', 'fast', 'no_multi'],
+    summary: 'Get or set what this connection may do while owners are unreachable',
+    syntax: '[QUORUM-STRICT <YES | NO | DEFAULT>] [SLOPPY-INCREMENTS <YES | NO | DEFAULT>]',
+    handler: dynPolicy,
   },
   ringCommand,
   {

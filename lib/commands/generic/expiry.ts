@@ -2,6 +2,7 @@
  * Expiry and TTL commands. A TTL is converted to an absolute time once, using this node's wall
  * clock, and a time in the past deletes the key. The key's coordinator evaluates NX, XX, GT and LT.
  */
+
 import { andThen, mapResult } from '../../base/maybe-promise.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import { type Command, type Handler, wallMsOf } from '../core/command.ts';
@@ -79,7 +80,13 @@ function roundedSeconds(ms: number): number {
 }
 
 const onKey = { group: 'generic', keys: firstArgumentKey, overlaps: true } as const;
-const setter = { ...onKey, arity: -3, flags: ['write', 'fast'] } as const;
+const setter = {
+  ...onKey,
+  arity: -3,
+  flags: ['write', 'fast'],
+  // A condition depends on the current expiry.
+  sloppy: (args: readonly Buffer[]) => (args.length === 3 ? 'adds' : undefined),
+} as const;
 const getter = { ...onKey, arity: 2, flags: ['readonly', 'fast'], syntax: 'key' } as const;
 
 export const expiryCommands: readonly Command[] = [
@@ -147,6 +154,7 @@ export const expiryCommands: readonly Command[] = [
     ...onKey,
     name: 'persist',
     arity: 2,
+    sloppy: 'removes',
     flags: ['write', 'fast'],
     since: '2.2.0',
     summary: 'Remove the expiration from a key',

@@ -65,6 +65,7 @@ const wholeKeyCommands: readonly Command[] = [
   {
     ...onKeys,
     name: 'del',
+    sloppy: 'removes',
     flags: ['write'],
     since: '1.0.0',
     summary: 'Delete a key',
@@ -74,6 +75,7 @@ const wholeKeyCommands: readonly Command[] = [
   {
     ...onKeys,
     name: 'unlink',
+    sloppy: 'removes',
     flags: ['write', 'fast'],
     since: '4.0.0',
     summary: 'Delete a key, just as DEL does',

@@ -4,6 +4,7 @@
  * that it read. A crash between the steps may duplicate the value but cannot lose it, and a
  * concurrent write to the source survives.
  */
+
 import { ownedCopy } from '../../base/bytes.ts';
 import { hasCode, RedisError, StoreError } from '../../base/errors.ts';
 import {
@@ -56,7 +57,7 @@ interface Source {
 function readSource(call: CommandContext, key: Buffer): MaybePromise<Source | undefined> {
   const { session, coordinator } = call;
   const from = { db: session.db, key: ownedCopy(key) };
-  const options = session.r === undefined ? {} : { r: session.r };
+  const options = { r: session.r, strict: call.policy.strict };
   return andThen(coordinator.readRecord(from.db, from.key, options), (record) => {
     const current = record && visibleSibling(record, wallMsOf(call));
     return record && current && { from, current, context: record.vv };

@@ -1,6 +1,7 @@
 /**
  * Geospatial commands. A geospatial index is a sorted set whose scores are geohashes (`geohash.ts`).
  */
+
 import { mapKey } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { decodeScore, encodeScore } from '../../model/collections/scores.ts';
@@ -20,6 +21,7 @@ import type { KeywordSpec } from '../metadata/command-metadata.ts';
 import { firstArgumentKey, firstTwoArgumentKeys } from '../metadata/command-metadata.ts';
 import { sortedSetEvent } from '../notifications/notifier.ts';
 import { argument, parseLeadingFlags } from '../protocol/arguments.ts';
+import { sloppyEffectOfZadd } from '../sorted-set/zadd.ts';
 import { type GeoPosition, positionOfScore, scoreOfPosition, toGeohashString } from './geohash.ts';
 import { parseDistanceUnit, parseGeoPosition } from './request.ts';
 import { distanceReply, georadius, geosearch, geosearchstore, positionReply } from './search.ts';
@@ -182,6 +184,7 @@ export const geoCommands: readonly Command[] = [
     ...onKey,
     name: 'geoadd',
     arity: -5,
+    sloppy: sloppyEffectOfZadd,
     flags: ['write', 'denyoom'],
     since: '3.2.0',
     summary: 'Add one or more members with their positions to a geospatial index',

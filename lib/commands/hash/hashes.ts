@@ -1,4 +1,5 @@
 /** Hash commands. Each field is stored as one element of the collection. */
+
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { toHashableString } from '../../base/hashable.ts';
@@ -158,6 +159,7 @@ export const hashCommands: readonly Command[] = [
     ...write,
     name: 'hset',
     arity: -4,
+    sloppy: 'adds',
     since: '2.0.0',
     summary: 'Set the string value of a hash field',
     syntax: 'key field value [field value ...]',
@@ -167,6 +169,7 @@ export const hashCommands: readonly Command[] = [
     ...write,
     name: 'hmset',
     arity: -4,
+    sloppy: 'adds',
     since: '2.0.0',
     summary: 'Set multiple hash fields to multiple values',
     syntax: 'key field value [field value ...]',
@@ -248,6 +251,7 @@ export const hashCommands: readonly Command[] = [
     ...onHash,
     name: 'hdel',
     arity: -3,
+    sloppy: 'removes',
     flags: ['write', 'fast'],
     since: '2.0.0',
     summary: 'Delete one or more hash fields',
@@ -270,6 +274,7 @@ export const hashCommands: readonly Command[] = [
     ...write,
     name: 'hincrby',
     arity: 4,
+    sloppy: 'increments',
     since: '2.0.0',
     summary: 'Increment the integer value of a hash field by the given number',
     syntax: 'key field increment',
@@ -279,6 +284,7 @@ export const hashCommands: readonly Command[] = [
     ...write,
     name: 'hincrbyfloat',
     arity: 4,
+    sloppy: 'increments',
     since: '2.6.0',
     summary: 'Increment the float value of a hash field by the given amount',
     syntax: 'key field increment',

@@ -12,6 +12,7 @@ import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import { copyUpdate } from '../../replication/coordinator/common/borrowed.ts';
 import type { UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
+import { defaultPolicy } from '../../replication/coordinator/common/quorum-policy.ts';
 import { type ElementKind, elementKindOf } from '../../storage/engine/element-keys.ts';
 import type { CommandContext } from '../core/command.ts';
 import type { Statistics } from '../diagnostics/statistics.ts';
@@ -79,11 +80,10 @@ export function peekKey(
   borrows = false,
 ): MaybePromise<VisibleValue | undefined> {
   const { db, r } = call.session;
-  return call.coordinator.read(
-    db,
-    key,
-    r !== undefined ? { r, borrows } : borrows ? borrowing : undefined,
-  );
+  const { strict } = call.policy;
+  if (r !== undefined || strict !== undefined)
+    return call.coordinator.read(db, key, { r, strict, borrows });
+  return call.coordinator.read(db, key, borrows ? borrowing : undefined);
 }
 
 /**
@@ -189,11 +189,14 @@ function changeKey(
       trackedUpdate(call, target, ownedChange, contexts, detectsCreation),
     );
   }
-  if (detectsCreation)
-    return call.coordinator.update(db, key, change, { detectsCreation, ...(w && { w }) });
-  return w === undefined
-    ? call.coordinator.update(db, key, change)
-    : call.coordinator.update(db, key, change, { w });
+  const { policy } = call;
+  const isDefault = w === undefined && policy === defaultPolicy && !detectsCreation;
+  return call.coordinator.update(
+    db,
+    key,
+    change,
+    isDefault ? undefined : { w, policy, detectsCreation },
+  );
 }
 
 /**

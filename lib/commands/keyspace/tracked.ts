@@ -41,7 +41,7 @@ export function putVersioned(
   events: readonly KeyEvent[] = [request.value === undefined ? keyEvents.del : keyEvents.set],
 ): MaybePromise<VersionVector> {
   recordWriteForWait(call, db, key, request.w);
-  const done = call.coordinator.put(db, key, request);
+  const done = call.coordinator.put(db, key, { ...request, policy: call.policy });
   if (!call.notifier.isActive) return done;
   const owned = ownedCopy(key);
   return andThen(done, (newContext) => {
@@ -60,7 +60,7 @@ export function trackedRead(
   const target = { db, key: ownedCopy(key) };
   return contexts.inOrder(() => {
     contexts.checkCapacity(target);
-    const record = coordinator.readRecord(db, target.key, r === undefined ? {} : { r });
+    const record = coordinator.readRecord(db, target.key, { r, strict: session.strict });
     return andThen(record, (found) => {
       contexts.set(target, found?.vv ?? emptyVersionVector);
       return found && visibleSibling(found, wallMsOf(call));
@@ -95,7 +95,7 @@ function updateAndTrack(
   const { w } = call.session;
   const readsOld = change.kind === 'set' && change.readsOld === true;
   contexts.checkCapacity(target);
-  const options = { ...write, ...(w !== undefined && { w }), returnsContext: true };
+  const options = { ...write, w, policy: call.policy, returnsContext: true };
   return andThen(call.coordinator.update(target.db, target.key, change, options), (result) => {
     if (result.applied || readsOld) contexts.set(target, result.vv);
     return result;

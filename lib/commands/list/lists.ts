@@ -1,4 +1,5 @@
 /** List commands. Each item is stored as a collection element, ordered by its position. */
+
 import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { nullArray } from '../../redis/resp/reply.ts';
@@ -104,6 +105,7 @@ const pushPopCommands: readonly Command[] = [
   {
     ...pushDefaults,
     name: 'lpush',
+    sloppy: 'adds',
     since: '1.0.0',
     summary: 'Prepend one or multiple elements to a list',
     syntax: 'key element [element ...]',
@@ -112,6 +114,7 @@ const pushPopCommands: readonly Command[] = [
   {
     ...pushDefaults,
     name: 'rpush',
+    sloppy: 'adds',
     since: '1.0.0',
     summary: 'Append one or multiple elements to a list',
     syntax: 'key element [element ...]',

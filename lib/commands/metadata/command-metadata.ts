@@ -117,6 +117,11 @@ export interface CommandSpec {
    */
   readonly looksUp?: PointLookupMode;
   /**
+   * Set if the command's effect is right whatever data the node lacks, so that it may run without a
+   * read quorum. A function returns undefined for the forms that may not.
+   */
+  readonly sloppy?: SloppyEffect | ((args: readonly Buffer[]) => SloppyEffect | undefined);
+  /**
    * The command is not a write, but Redis propagates it to replicas, so CLIENT PAUSE WRITE blocks
    * it.
    */
@@ -209,3 +214,12 @@ export function targetKeys(
     return at < 0 ? [] : args.slice(at, at + 1);
   });
 }
+
+/**
+ * How a command without a read quorum changes its key (rule: sloppy writes).
+ *
+ *   adds        it needs none of the existing data
+ *   increments  likewise, but its reply may repeat, so it requires `sloppy-increments`
+ *   removes     it removes what it sees, so it needs an owner's copy
+ */
+export type SloppyEffect = 'adds' | 'increments' | 'removes';

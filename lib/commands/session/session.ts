@@ -115,6 +115,9 @@ export class Session implements PopRecipient {
   /** Quorum overrides from DYN.QUORUM. Undefined means the node's default. */
   r: number | undefined;
   w: number | undefined;
+  /** Overrides from DYN.POLICY. Undefined means the database's setting. */
+  strict: boolean | undefined;
+  sloppyIncrements: boolean | undefined;
   /** The causal context last seen for each key. Set by DYN.CONTEXT TRACK ON. */
   contexts: TrackedContexts | undefined;
 

@@ -1,4 +1,5 @@
 /** Set commands. Each member is stored as the name of a collection element with an empty value. */
+
 import { mapKey } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { Bulk, type Reply, SetReply } from '../../redis/resp/reply.ts';
@@ -146,6 +147,7 @@ export const setCommands: readonly Command[] = [
     ...onSet,
     name: 'sadd',
     arity: -3,
+    sloppy: 'adds',
     flags: ['write', 'denyoom', 'fast'],
     since: '1.0.0',
     summary: 'Add one or more members to a set',
@@ -156,6 +158,7 @@ export const setCommands: readonly Command[] = [
     ...onSet,
     name: 'srem',
     arity: -3,
+    sloppy: 'removes',
     flags: ['write', 'fast'],
     since: '1.0.0',
     summary: 'Remove one or more members from a set',

@@ -22,7 +22,7 @@ import {
   createZsetStoreHandler,
   zintercard,
 } from './sorted-set-operations.ts';
-import { zadd, zincrby } from './zadd.ts';
+import { sloppyEffectOfZadd, zadd, zincrby } from './zadd.ts';
 
 const group = 'sorted-set';
 const onKey = { group, keys: firstArgumentKey, overlaps: true, path: 'transaction' } as const;
@@ -37,6 +37,7 @@ const memberCommands: readonly Command[] = [
     ...write,
     name: 'zadd',
     arity: -4,
+    sloppy: sloppyEffectOfZadd,
     since: '1.2.0',
     summary: 'Add one or more members to a sorted set, or update their scores',
     syntax: 'key [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...]',
@@ -46,6 +47,7 @@ const memberCommands: readonly Command[] = [
     ...write,
     name: 'zincrby',
     arity: 4,
+    sloppy: 'increments',
     since: '1.2.0',
     summary: 'Increment the score of a member in a sorted set',
     syntax: 'key increment member',
@@ -55,6 +57,7 @@ const memberCommands: readonly Command[] = [
     ...remove,
     name: 'zrem',
     arity: -3,
+    sloppy: 'removes',
     since: '1.2.0',
     summary: 'Remove one or more members from a sorted set',
     syntax: 'key member [member ...]',

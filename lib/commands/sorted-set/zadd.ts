@@ -1,4 +1,5 @@
 /** ZADD and ZINCRBY, including the conditional flags NX, XX, GT and LT. */
+
 import { mapKey } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { decodeScore, encodeScore } from '../../model/collections/scores.ts';
@@ -6,6 +7,7 @@ import { DoubleReply, type Reply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { elementsToChange, notifyCollectionChanged } from '../collections/elements.ts';
 import type { CommandContext, Handler } from '../core/command.ts';
+import type { SloppyEffect } from '../metadata/command-metadata.ts';
 import { sortedSetEvent } from '../notifications/notifier.ts';
 import { argument, parseDoubleArgument, parseLeadingFlags } from '../protocol/arguments.ts';
 import { writeSilently } from '../transactions/content-stamps.ts';
@@ -102,3 +104,11 @@ export const zincrby: Handler = (call, args) => {
   const key = argument(args, 1);
   return add(elementsToChange(call, key, 'sortedSet'), call, key, { flags: increment, additions });
 };
+
+/** Conditional forms of ZADD and GEOADD depend on the current members. */
+export function sloppyEffectOfZadd(args: readonly Buffer[]): SloppyEffect | undefined {
+  if (args.length === 4) return 'adds';
+  const [flags] = parseLeadingFlags(args, 2, flagNames);
+  for (const flag of flags) if (flag !== 'ch' && flag !== 'incr') return undefined;
+  return flags.has('incr') ? 'increments' : 'adds';
+}

@@ -1,9 +1,11 @@
 /** Commands on the entries of a stream: XADD, XLEN, XRANGE, XREVRANGE, XDEL, XTRIM, XSETID. */
+
 import { RedisError } from '../../base/errors.ts';
 import { nullArray, ok, type Reply } from '../../redis/resp/reply.ts';
 import { type Command, stableAcrossRetries, wallMsOf } from '../core/command.ts';
+import type { SloppyEffect } from '../metadata/command-metadata.ts';
 import { firstArgumentKey } from '../metadata/command-metadata.ts';
-import { argument, OptionReader, parseClampedInteger } from '../protocol/arguments.ts';
+import { argument, isKeyword, OptionReader, parseClampedInteger } from '../protocol/arguments.ts';
 import { wrongArgumentCount } from '../protocol/errors.ts';
 import { currentTransaction } from '../transactions/atomic-handler.ts';
 import { parseXaddId, type StreamIdGenerator } from './id-generator.ts';
@@ -79,6 +81,16 @@ const xadd = streamWriteHandler(parseXadd, (stream, entry, { call, key, notify }
     notify('xtrim');
   return formatStreamId(id);
 });
+
+/** An explicit ID and NOMKSTREAM depend on the current stream. */
+function sloppyEffectOfXadd(args: readonly Buffer[]): SloppyEffect | undefined {
+  let at = 2;
+  while (trimKeywords.some((word) => isKeyword(args[at], word)))
+    at += isKeyword(args[at + 1], '~') || isKeyword(args[at + 1], '=') ? 3 : 2;
+  return isKeyword(args[at], '*') ? 'adds' : undefined;
+}
+
+const trimKeywords = ['maxlen', 'minid', 'limit'];
 
 function parseXtrim(args: readonly Buffer[]): TrimOptions {
   const options = new OptionReader(args, 2);
@@ -198,6 +210,7 @@ export const streamEntryCommands: readonly Command[] = [
     ...row,
     name: 'xadd',
     arity: -5,
+    sloppy: sloppyEffectOfXadd,
     flags: ['write', 'denyoom', 'fast'],
     since: '5.0.0',
     summary: 'Append a new entry to a stream',
@@ -240,6 +253,7 @@ export const streamEntryCommands: readonly Command[] = [
     ...row,
     name: 'xdel',
     arity: -3,
+    sloppy: 'removes',
     flags: ['write', 'fast'],
     since: '5.0.0',
     summary: 'Delete entries of a stream',

@@ -1,4 +1,5 @@
 /** Consumer group commands: XGROUP, XACK and XPENDING. */
+
 import { fromMapKey } from '../../base/bytes.ts';
 import { notAnInteger, RedisError, syntaxError } from '../../base/errors.ts';
 import { nullArray, ok, type Reply } from '../../redis/resp/reply.ts';
@@ -295,6 +296,7 @@ export const consumerGroupCommands: readonly Command[] = [
     ...row,
     name: 'xack',
     arity: -4,
+    sloppy: 'removes',
     flags: ['write', 'fast'],
     keys: firstArgumentKey,
     summary: 'Acknowledge entries, removing them from the pending entries list',

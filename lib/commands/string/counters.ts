@@ -2,6 +2,7 @@
  * INCR and the other commands on numeric strings. They reply with the new value. The arithmetic,
  * its limits and its errors are in `model/strings/`.
  */
+
 import { assert } from '../../base/assert.ts';
 import { RedisError } from '../../base/errors.ts';
 import { type MaybePromise, mapResult } from '../../base/maybe-promise.ts';
@@ -45,6 +46,7 @@ const counter = {
   flags: ['write', 'denyoom', 'fast'],
   keys: firstArgumentKey,
   overlaps: true,
+  sloppy: 'increments',
 } as const;
 
 export const counterCommands: readonly Command[] = [

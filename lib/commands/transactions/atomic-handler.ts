@@ -47,6 +47,7 @@ export function contextInTransaction(
     diagnostics: call.diagnostics,
     batched: true,
     txn,
+    policy: call.policy,
   };
 }
 
@@ -207,7 +208,7 @@ export function atomicHandler(
  * messages that this node has published, because its own messages would otherwise overtake them.
  */
 export function submitTransaction<T>(
-  { deps }: CommandContext,
+  { deps, policy }: CommandContext,
   options: TransactionOptions<T>,
   body: (txn: Transaction) => T,
 ): MaybePromise<T> {
@@ -220,9 +221,9 @@ export function submitTransaction<T>(
       options.keys.map(({ key }) => key),
     ) === 'here'
   )
-    return transactions.run(options, body);
+    return transactions.run(options, body, policy);
   const keys = options.keys.map(({ db, key }) => ({ db, key: pooledCopy(key) }));
-  return published.then(() => transactions.run({ ...options, keys }, body));
+  return published.then(() => transactions.run({ ...options, keys }, body, policy));
 }
 
 function asQueue(

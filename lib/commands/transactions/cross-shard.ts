@@ -51,10 +51,13 @@ export function requireLiveOwners(call: CommandContext, queue: readonly QueuedCo
   }
 }
 
-/** True if all owners of any of the keys are down. */
-function anyKeyLacksLiveOwner({ deps, session }: CommandContext, keys: readonly Buffer[]): boolean {
+/** True if all owners of any of the keys are down, and no fallback may replace them. */
+function anyKeyLacksLiveOwner(
+  { deps, policy, session }: CommandContext,
+  keys: readonly Buffer[],
+): boolean {
   return keys.some(
-    (key) => deps.keyspace.transactions.nodeFor(session.db, [key]) === 'cross-shard',
+    (key) => deps.keyspace.transactions.nodeFor(session.db, [key], policy) === 'cross-shard',
   );
 }
 

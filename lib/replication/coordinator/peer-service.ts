@@ -60,7 +60,10 @@ export class PeerService {
     const reads = new ReadService(this.#deps);
     const elements = new ElementService(this.#deps);
     this.#handle(coordinatorKinds.replicate, 'keep', (request) => copies.replicate(request));
-    this.#handle(coordinatorKinds.hint, 'keep', (request) => copies.hint(request));
+    this.#handle(coordinatorKinds.hint, 'keep', (request) => copies.hint(request, 'load-bearing'));
+    this.#handle(coordinatorKinds.partialHint, 'keep', (request) =>
+      copies.hint(request, 'partial'),
+    );
     this.#handle(coordinatorKinds.read, 'read', ({ body }) => reads.read(body));
     this.#handle(coordinatorKinds.compare, 'read', ({ body }) => reads.compare(body));
     this.#handle(coordinatorKinds.scan, 'read', ({ body }) =>

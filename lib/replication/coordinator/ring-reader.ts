@@ -35,16 +35,12 @@ import type {
   ReadOptions,
 } from './common/coordinator.ts';
 import type { DamageTracker } from './common/damage-tracker.ts';
-import type {
-  LeadershipView,
-  OperationSettings,
-  Quorum,
-  SlotHashes,
-  TermsView,
-} from './common/deps.ts';
+import type { LeadershipView, OperationSettings, SlotHashes, TermsView } from './common/deps.ts';
 import type { ExpiryBarrier } from './common/expiry-barrier.ts';
 import type { OperationCounts } from './common/operation-counts.ts';
+import type { Quorum } from './common/quorum-policy.ts';
 import { ownerRoutes } from './common/routes.ts';
+import type { SloppyWriteTracker } from './common/sloppy-write-tracker.ts';
 import type { Throttle } from './common/throttle.ts';
 import type { TimeoutQueue } from './common/timeout-queue.ts';
 import type { UnreplicatedTransactions } from './common/unreplicated-transactions.ts';
@@ -62,6 +58,7 @@ export interface ReplicationComponents {
   readonly system: System;
   readonly store: Store;
   readonly damage: DamageTracker;
+  readonly sloppyWrites: SloppyWriteTracker;
   readonly transport: Transport;
   readonly ring: RingView;
   readonly replica: Replica;
@@ -142,7 +139,7 @@ export class RingReader implements KeyspaceReader, GroupReader {
     counts.reads += 1;
     const recordKey = locator.locate(db, key);
     const r = options?.r ?? this.quorum(db).r;
-    return this.#run(recordKey, () => this.#reads.read(recordKey, r));
+    return this.#run(recordKey, () => this.#reads.read(recordKey, r, options?.strict));
   }
 
   readRecord(db: number, key: Buffer, options?: ReadOptions): MaybePromise<Record | undefined> {
@@ -160,7 +157,7 @@ export class RingReader implements KeyspaceReader, GroupReader {
       return ring.isOwner(recordKey.slot) ? replica.readRecord(recordKey) : undefined;
     }
     const r = options?.r ?? this.quorum(db).r;
-    return this.#run(recordKey, () => this.#reads.readRecord(recordKey, r));
+    return this.#run(recordKey, () => this.#reads.readRecord(recordKey, r, options?.strict));
   }
 
   isAvailableGroup(db: number, keys: readonly Buffer[], quorums: QuorumOverrides): boolean {

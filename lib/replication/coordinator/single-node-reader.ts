@@ -18,12 +18,14 @@ import type {
   PlainReadOptions,
 } from './common/coordinator.ts';
 import type { OperationCounts } from './common/operation-counts.ts';
+import type { Quorum } from './common/quorum-policy.ts';
 import { readReplicaVersion } from './common/replica-version.ts';
 
 export interface SingleNodeReaderOptions {
   readonly nodeName: () => string;
   /** The version of the layout. */
   readonly layout: () => number;
+  readonly quorum: (db: number) => Quorum;
   readonly partitions: number;
   readonly locator: KeyLocator;
   /** A keyed hash for record versions; see `ReplicationComponents`. */
@@ -36,8 +38,6 @@ export interface SingleNodeReaderOptions {
    */
   readonly readable: () => MaybePromise<void>;
 }
-
-const singleNodeQuorum = { n: 1, r: 1, w: 1 } as const;
 
 export class SingleNodeReader implements KeyspaceReader {
   readonly #replica: Replica;
@@ -59,8 +59,8 @@ export class SingleNodeReader implements KeyspaceReader {
     this.#options = options;
   }
 
-  quorum(): { readonly n: number; readonly r: number; readonly w: number } {
-    return singleNodeQuorum;
+  quorum(db: number): Quorum {
+    return this.#options.quorum(db);
   }
 
   read(

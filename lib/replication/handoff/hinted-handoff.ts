@@ -10,6 +10,7 @@
  * Delivery is triggered by timers, recovering targets and layout changes, never by idleness, so a
  * node under constant load still delivers its hints (OpenRiak #48, scylla #18761).
  */
+
 import { mapKey } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
@@ -20,8 +21,12 @@ import type { Store } from '../../storage/engine/store.ts';
 import type { Hint, HintStore } from '../../storage/replica/hint-store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import { isPeerCorruptionError } from '../coordinator/common/damage-tracker.ts';
+import { timeoutForSize } from '../coordinator/common/deadlines.ts';
 import type { PeerCallDeps } from '../coordinator/common/deps.ts';
 import type { OperationCounts } from '../coordinator/common/operation-counts.ts';
+import { encodeCommit } from '../pipeline/commit-messages.ts';
+import { pipelineKinds } from '../pipeline/peer-kinds.ts';
+import { type HintBatch, readHintBatches } from './hint-batches.ts';
 import { allOwnersOf, pushRecordDurably } from './synced-push.ts';
 
 interface HintedHandoffDeps extends PeerCallDeps {
@@ -33,8 +38,8 @@ interface HintedHandoffDeps extends PeerCallDeps {
 }
 
 const periodMs = 1000;
-/** Maximum number of hints in flight per target. */
-const maxInFlight = 64;
+/** A larger message would stall its receiver. */
+const maxAtomicBytes = 64 * 1024 * 1024;
 /** Interval between searches while stray hints remain undelivered. */
 const searchMs = 5000;
 
@@ -73,7 +78,7 @@ export class HintedHandoff {
   onPeerUp(member: number): void {
     if (this.#stopped || this.#running.has(member) || this.#deps.hints.pending === 0) return;
     const target = this.#deps.ring.idBytesOf(member);
-    const delivering = this.#forEachHint(target, (hint) => this.#deliver(member, hint)).finally(
+    const delivering = this.#forEachHint(target, (batch) => this.#deliver(member, batch)).finally(
       () => this.#running.delete(member),
     );
     this.#running.set(member, delivering);
@@ -105,8 +110,8 @@ export class HintedHandoff {
         const name = mapKey(target);
         const member = ring.numberOf(target.toString('hex')) ?? notAMember;
         if (ring.active.includes(member) && this.#searched.get(name) === layouts) continue;
-        const allDelivered = await this.#forEachHint(target, (hint) =>
-          this.#redirectStray(member, target, hint),
+        const allDelivered = await this.#forEachHint(target, (batch) =>
+          this.#redirectStray(member, target, batch),
         );
         if (allDelivered && ring.layouts === layouts) this.#searched.set(name, layouts);
       }
@@ -117,24 +122,26 @@ export class HintedHandoff {
   }
 
   /**
-   * Calls `deliver` for each hint for `target`, and returns true if all calls did. Stops at the
+   * Calls `deliver` for each batch of hints for `target`, and returns true if all calls did. Stops at the
    * first error, leaving the rest for the next round.
    */
-  async #forEachHint(target: Buffer, deliver: (hint: Hint) => Promise<boolean>): Promise<boolean> {
+  async #forEachHint(
+    target: Buffer,
+    deliver: (batch: HintBatch) => Promise<boolean>,
+  ): Promise<boolean> {
     const { hints, system, background } = this.#deps;
     let allDelivered = true;
-    let from: Buffer | undefined;
     try {
-      while (!this.#stopped) {
-        await background.slice();
-        const page = await hints.page(target, from, maxInFlight);
-        const last = page.at(-1);
-        if (last === undefined) return allDelivered;
-        if (this.#mayHaveStaleDisk()) break;
-        from = last.recordKey.storageKey;
-        const results = await Promise.all(page.map(deliver));
+      if (this.#stopped) return false;
+      await background.slice();
+      for await (const batches of readHintBatches(hints, target)) {
+        if (this.#stopped || this.#mayHaveStaleDisk()) return false;
+        const results = await Promise.all(batches.map(deliver));
         allDelivered &&= results.every((isDelivered) => isDelivered);
+        await background.slice();
+        if (this.#stopped) return false;
       }
+      return allDelivered;
     } catch (error) {
       if (!isTransient(error)) throw error;
       const fields = { target: target.toString('hex'), reason: error.message };
@@ -143,12 +150,12 @@ export class HintedHandoff {
     return false;
   }
 
-  /** Sends a hint to its target. */
-  async #deliver(member: number, hint: Hint): Promise<boolean> {
+  /** Sends hints to their target. */
+  async #deliver(member: number, batch: HintBatch): Promise<boolean> {
     const target = this.#deps.ring.idBytesOf(member);
-    if (allOwnersOf(this.#deps, hint.recordKey.slot).includes(member)) {
+    if (allOwnersOf(this.#deps, batch[0].recordKey.slot).includes(member)) {
       try {
-        await this.#pushAndRemove(target, hint, [member]);
+        await this.#pushAndRemove(target, batch, [member]);
         return true;
       } catch (error) {
         // Keep this hint until the target has repaired its row, but continue with the others.
@@ -164,12 +171,12 @@ export class HintedHandoff {
    * Sends a stray hint to all current owners. Does nothing if its target is a peer that still owns
    * the key. The target can be this node itself, because older releases created such hints.
    */
-  async #redirectStray(member: number, target: Buffer, hint: Hint): Promise<boolean> {
+  async #redirectStray(member: number, target: Buffer, batch: HintBatch): Promise<boolean> {
     const { ring } = this.#deps;
-    const owners = allOwnersOf(this.#deps, hint.recordKey.slot);
+    const owners = allOwnersOf(this.#deps, batch[0].recordKey.slot);
     if (owners.includes(member) && member !== ring.self) return true;
     if (owners.some((owner) => ring.isDown(owner))) return false;
-    return this.#pushAndRemove(target, hint, owners).then(
+    return this.#pushAndRemove(target, batch, owners).then(
       () => true,
       (error: unknown) => {
         if (!isTransient(error)) throw error;
@@ -178,15 +185,28 @@ export class HintedHandoff {
     );
   }
 
-  /** Sends the hint to these nodes and removes it once it is on their disks. */
-  async #pushAndRemove(
-    target: Buffer,
-    { recordKey, record, row }: Hint,
-    to: readonly number[],
-  ): Promise<void> {
+  /** Sends the hints to these nodes and removes each once it is on their disks. */
+  async #pushAndRemove(target: Buffer, batch: HintBatch, to: readonly number[]): Promise<void> {
     const { hints, counts } = this.#deps;
-    await pushRecordDurably(this.#deps, recordKey, record, to);
-    if (await hints.removeIfUnchanged(target, recordKey, row)) counts.hintsDelivered += 1;
+    if (batch.length > 1) await this.#pushAtomically(batch, to);
+    const complete = async ({ recordKey, record, row }: Hint): Promise<void> => {
+      await pushRecordDurably(this.#deps, recordKey, record, to);
+      if (await hints.removeIfUnchanged(target, recordKey, row)) counts.hintsDelivered += 1;
+    };
+    await Promise.all(batch.map(complete));
+  }
+
+  /** Sends the hints as one transaction. Its receivers do not sync it, and may refuse it. */
+  async #pushAtomically(batch: HintBatch, to: readonly number[]): Promise<void> {
+    const { replica, ring, transport } = this.#deps;
+    if (batch.reduce((sum, { row }) => sum + row.length, 0) > maxAtomicBytes) return;
+    const header = { layout: ring.version, leaseId: 0, pop: undefined, reportsUnseen: false };
+    const body = encodeCommit(header, batch, replica.flushed);
+    const timeoutMs = timeoutForSize(this.#deps, body.length);
+    const peers = to.filter((member) => member !== ring.self).map((member) => ring.idOf(member));
+    await Promise.all(
+      peers.map((peer) => transport.call(peer, pipelineKinds.commit, body, timeoutMs)),
+    );
   }
 }
 

@@ -3,18 +3,23 @@
  * record is dropped once every owner has confirmed that it has the same or a newer version on disk.
  * Otherwise the record is sent to the owners first. An owner that is down delays only this cleanup.
  *
+ * This includes the working copies of the keys that this node has written as a fallback.
+ *
  * Progress is not persisted. The slots are scanned at startup, after each layout change and
  * periodically, at the cost of one seek per empty range. Nothing is dropped during a layout change,
  * which could make this node an owner again. Corrupt records are dropped rather than repaired.
  */
+
 import { StoreError } from '../../base/errors.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import { forEachConcurrently } from '../../base/runtime/for-each-concurrently.ts';
 import type { Timer } from '../../base/runtime/interfaces.ts';
 import { isTransientError } from '../../cluster/transport/transport.ts';
+import { SlotSet } from '../../model/ring/slot-set.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
+import type { HintStore } from '../../storage/replica/hint-store.ts';
 import {
   type PagedRecord,
   RecordPages,
@@ -26,6 +31,7 @@ import { allOwnersOf, pushRecordDurably } from './synced-push.ts';
 
 interface PartitionCleanupDeps extends PeerCallDeps {
   readonly background: AdmissionController;
+  readonly hints: HintStore;
   readonly replica: Replica;
   readonly store: Store;
 }
@@ -82,6 +88,8 @@ export class PartitionCleanup {
   /** Number of unowned records found in the last round. */
   #found = 0;
   #layouts: readonly unknown[];
+  /** The number of fallback writes before the last completed round. */
+  #scannedWrites = 0;
 
   constructor(deps: PartitionCleanupDeps, options: PartitionCleanupOptions) {
     this.#deps = deps;
@@ -92,12 +100,12 @@ export class PartitionCleanup {
 
   /** True until a scan has confirmed that this node holds only records that it owns. */
   get pending(): boolean {
-    return this.#pending;
+    return this.#pending || this.#deps.hints.fallbackWrites !== this.#scannedWrites;
   }
 
   /** True if this node has held no records outside its own partitions since `atMs`. */
   hasNoStraysSince(atMs: number): boolean {
-    return !this.#pending && this.#foreignAtMs < atMs;
+    return !this.pending && this.#foreignAtMs < atMs;
   }
 
   start(): void {
@@ -126,6 +134,7 @@ export class PartitionCleanup {
 
   #tick(): void {
     const nowMs = this.#deps.system.clock.monotonicMs();
+    if (this.pending) this.#nextAtMs = Math.min(this.#nextAtMs, nowMs + retryMs);
     if (this.#stopped || this.#running !== undefined || nowMs < this.#nextAtMs) return;
     if (!this.#options.mayDrop()) return;
     this.#running = this.#round().finally(() => {
@@ -139,9 +148,16 @@ export class PartitionCleanup {
     const isDrained = clock.monotonicMs() - this.#changedAtMs >= drainMs;
     let remaining = 0;
     this.#found = 0;
+    const { hints, store } = this.#deps;
+    const { fallbackWrites } = hints;
     try {
+      if (fallbackWrites !== this.#scannedWrites) await store.readable();
+      // Hints go first, because they deliver sloppy writes in order (rule: ordered handoff).
+      const hinted = hints.mayHoldPartial
+        ? new SlotSet(await hints.slotsSince(clock.monotonicMs()))
+        : undefined;
       await forEachConcurrently(this.#unownedRanges(), maxConcurrentRanges, async (slots) => {
-        const remainingInRange = await this.#cleanRange(slots);
+        const remainingInRange = await this.#cleanRange(slots, hinted);
         remaining += remainingInRange;
       });
     } catch (error) {
@@ -150,7 +166,8 @@ export class PartitionCleanup {
       remaining += 1;
     }
     if (this.#stopped || changes !== this.#changes) return;
-    if (this.#pending || this.#found > 0) this.#foreignAtMs = clock.monotonicMs();
+    if (this.pending || this.#found > 0) this.#foreignAtMs = clock.monotonicMs();
+    this.#scannedWrites = fallbackWrites;
     this.#pending = remaining > 0 || !isDrained;
     this.#nextAtMs = clock.monotonicMs() + (this.#pending ? retryMs : idleMs);
   }
@@ -171,22 +188,38 @@ export class PartitionCleanup {
     return ranges;
   }
 
-  /** Hands off and drops the records in `slots`. Returns the number that remain. */
-  async #cleanRange(slots: SlotInterval): Promise<number> {
+  /** Hands off and drops the records in `range`. Returns 0 only if none remains. */
+  async #cleanRange(range: SlotInterval, hinted: SlotSet | undefined): Promise<number> {
+    const { background, ring } = this.#deps;
+    const slotsPerPartition = slotCount / ring.readLayout.partitions;
+    const isReady = ({ recordKey: { slot } }: PagedRecord): boolean =>
+      hinted?.has(slot) !== true &&
+      !allOwnersOf(this.#deps, slot).some((owner) => ring.isDown(owner));
     let remaining = 0;
     let resumeAfter: Buffer | undefined;
-    do {
-      await this.#deps.background.slice();
+    for (let slots = range; slots.from < slots.to; ) {
+      await background.slice();
       if (this.#stopped || !this.#options.mayDrop()) return remaining + 1;
       const { records, corrupt, next } = await this.#pages.page(resumeAfter, slots, pageLimits);
       this.#found += records.length + corrupt.length;
-      const held = await this.#findReplicated(records);
+      const ready = records.filter(isReady);
+      remaining += records.length - ready.length;
+      const held = await this.#findReplicated(ready);
       remaining += await countRemaining(
-        records.map((record) => this.#handOffAndDrop(record, held.has(record))),
+        ready.map((record) => this.#handOffAndDrop(record, held.has(record))),
       );
       remaining += await countRemaining(corrupt.map((recordKey) => this.#dropCorrupt(recordKey)));
+      if (next === undefined) break;
       resumeAfter = next;
-    } while (resumeAfter !== undefined);
+      const last = records.at(-1);
+      if (last === undefined || last === ready.at(-1)) continue;
+      // An outage can last for days, so the rest of a waiting partition is not scanned.
+      slots = {
+        from: (ring.partitionOf(last.recordKey.slot) + 1) * slotsPerPartition,
+        to: slots.to,
+      };
+      resumeAfter = undefined;
+    }
     return remaining;
   }
 
@@ -249,6 +282,9 @@ export class PartitionCleanup {
       if (changes !== this.#changes || !this.#options.mayDrop() || ring.isOwner(recordKey.slot)) {
         return false;
       }
+      // All elements share one actor, which must not outlive any of its writes (rule: actor lifetime).
+      const { actors } = replica;
+      if (record.vv.some(({ actor }) => actor === actors.epoch)) actors.renew();
       return await replica.maintenance.dropIfUnchanged(recordKey, row);
     } catch (error) {
       if (!isTransientError(error)) throw error;

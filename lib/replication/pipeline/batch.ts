@@ -35,6 +35,8 @@ export class Batch {
   readonly owner: BatchOwner | undefined;
   /** Set if the keys were locked through a lease. */
   lease: Lease | undefined;
+  /** On a fallback, the owner on whose behalf it executes. */
+  hintTarget: number | undefined;
   /** When the batch began to acquire its locks, on the monotonic clock. */
   beganAtMs = 0;
   /** Changes of leadership and layout wait for these cohorts, which the batch's commits join. */

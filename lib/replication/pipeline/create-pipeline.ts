@@ -40,6 +40,7 @@ export function createPipeline(
     const next = new KeyRequest('internal', recordKey, write, request.w);
     // A member that is acquiring leadership waits for the first round before it grants any lease.
     next.skipsLease = true;
+    next.policy = request.policy;
     next.deadlineMs = request.deadlineMs;
     if (node.leadership.stalledSince(request.arrivedAtMs)) throw new NotCoordinator();
     return pipeline.submit(next);

@@ -5,6 +5,7 @@
 
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { awaitAll, Deferred } from '../../base/maybe-promise.ts';
+import { nodeIdBytes } from '../../cluster/membership/identity.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import type { Record } from '../../model/causal/record.ts';
 import { decodeRecord, encodeRecord } from '../../model/causal/record-codec.ts';
@@ -13,6 +14,7 @@ import type { RecordKey } from '../../storage/records/record-key.ts';
 import { notifyWhenSettled } from '../../storage/replica/record-store.ts';
 import type { LeadershipView } from '../coordinator/common/deps.ts';
 import { tooFewReplicasError, uncertainWriteError } from '../coordinator/common/quorum-errors.ts';
+import { isStrict } from '../coordinator/common/quorum-policy.ts';
 import { sendFlush } from '../coordinator/ring-flush.ts';
 import type { PopEntry } from '../transactions/pop-messages.ts';
 import type { UnackedPops } from '../transactions/unacked-pops.ts';
@@ -22,6 +24,7 @@ import type { QuorumCommitDeps } from './quorum-commit.ts';
 import { QuorumCommit } from './quorum-commit.ts';
 import { deferLocalWrite, Replication } from './replication.ts';
 import { allowsSloppyQuorum, sloppyQuorumError } from './sloppy-quorum.ts';
+import type { WriteRequest } from './write-request.ts';
 import { requestTimeoutError } from './write-request.ts';
 
 export interface DirectCommitDeps extends QuorumCommitDeps {
@@ -42,6 +45,7 @@ export class DirectCommit implements Commit {
     const { flushes, read, request, rows, store } = executed;
     const w = request.w ?? this.#configuredW(rows[0]?.recordKey.db ?? 0);
     this.#refuseUnlessReachable(executed, w);
+    if (executed.batch?.hintTarget !== undefined) this.#admitOnFallback(executed);
     const pop = this.#trackPop(executed);
     const reads = this.#awaitReads(executed);
     if (rows.length > 0 && flushes.size === 0 && reads === undefined) {
@@ -81,9 +85,17 @@ export class DirectCommit implements Commit {
       const error =
         reachable < needed && !isHintable
           ? tooFewReplicasError(needed, reachable)
-          : sloppyQuorumError(this.#deps, checkedSlot, w);
+          : sloppyQuorumError(this.#deps, request, recordKey, w);
       if (error !== undefined) throw ring.awaitsNewcomers ? newMemberNotReadyError : error;
     }
+  }
+
+  #admitOnFallback({ rows }: ExecutedTransaction): void {
+    const bytes = rows.reduce(
+      (sum, { recordKey, row }) => sum + nodeIdBytes + recordKey.storageKey.length + row.length,
+      0,
+    );
+    this.#deps.hints.admitFallbackWrite(bytes);
   }
 
   #trackPop(executed: ExecutedTransaction): PopEntry | undefined {
@@ -98,7 +110,7 @@ export class DirectCommit implements Commit {
   }
 
   /** Returns a wait for each record that the transaction only read and W nodes may not hold yet. */
-  #awaitReads({ read, rows }: ExecutedTransaction): MaybePromise<unknown>[] | undefined {
+  #awaitReads({ read, request, rows }: ExecutedTransaction): MaybePromise<unknown>[] | undefined {
     // Writes to the only key follow that key's earlier writes to each owner.
     const followsEarlier = read.length === 1 && rows.length > 0;
     let waits: MaybePromise<unknown>[] | undefined;
@@ -111,15 +123,15 @@ export class DirectCommit implements Commit {
       waits.push(pending);
       // Copy the record now, because the commit may reuse the memory of its row.
       const record = staged.readUnreplicatedWrite && decodeRecord(encodeRecord(staged.record));
-      if (record) waits.push(deferLocalWrite(() => this.#writeBack(recordKey, record)));
+      if (record) waits.push(deferLocalWrite(() => this.#writeBack(recordKey, record, request)));
     }
     return waits;
   }
 
   /** Sends a record that was read to its owners. Resolves once W nodes hold it. */
-  #writeBack(recordKey: RecordKey, record: Record): MaybePromise<unknown> {
+  #writeBack(recordKey: RecordKey, record: Record, request: WriteRequest): MaybePromise<unknown> {
     const { commitMessages, replica, ring, unreplicated } = this.#deps;
-    const again = (): MaybePromise<unknown> => this.#writeBack(recordKey, record);
+    const again = (): MaybePromise<unknown> => this.#writeBack(recordKey, record, request);
     const transaction = unreplicated.pendingFor(recordKey);
     if (transaction !== undefined) return transaction.then(again, again);
     commitMessages.flush();
@@ -127,6 +139,8 @@ export class DirectCommit implements Commit {
       w: this.#configuredW(recordKey.db),
       reportUnseen: false,
       onBehalfOf: ring.self,
+      isStrict: isStrict(this.#deps, request.policy, recordKey.db),
+      isPartial: request.isSloppy,
     };
     const replication = Replication.start(this.#deps, recordKey, record, needs);
     notifyWhenSettled(replica.merge(recordKey, record), replication);

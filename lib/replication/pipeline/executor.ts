@@ -26,6 +26,7 @@ import { Execution } from './execution.ts';
 import { KeyRequest } from './key-request.ts';
 import { lockRetryMs } from './lease-scheduler.ts';
 import type { LoadedRecords } from './loaded-records.ts';
+import { completeSloppyRun, createResolution, needsResolution } from './sloppy-execution.ts';
 import { TransactionRequest } from './transaction-request.ts';
 import type { RequestWait, WriteRequest } from './write-request.ts';
 import { requestTimeoutError } from './write-request.ts';
@@ -74,6 +75,12 @@ export class Executor {
     const { clock } = this.#deps.system;
     const { batch } = records;
     const { first, requests } = batch;
+    if (needsResolution(records)) {
+      // The resolution may expire some of the elements, so the batch is loaded again.
+      this.#run(records, createResolution(this.#deps.backends.ring.locator, records), undefined);
+      batch.deferAll();
+      return;
+    }
     let nowMs = first.isSingleNode ? 0 : clock.monotonicMs();
     const sliceMs = Math.max(minSliceMs, (nowMs - batch.beganAtMs) * sliceFraction);
     const endAtMs = nowMs + Math.min(sliceMs, maxSliceMs);
@@ -163,12 +170,13 @@ export class Executor {
     at: number,
     nowMs: number,
   ): WriteRequest[] | undefined {
-    const { editsString, recordKeys, w } = requests[at] as WriteRequest;
-    if (!editsString) return undefined;
+    const { editsString, isSloppy, policy, recordKeys, w } = requests[at] as WriteRequest;
+    if (!editsString || isSloppy) return undefined;
     let end = at + 1;
     for (; end < requests.length; end += 1) {
       const next = requests[end] as WriteRequest;
       if (!next.editsString || next.w !== w || next.recordKeys[0]?.id !== recordKeys[0]?.id) break;
+      if (next.policy.strict !== policy.strict) break;
       if (!next.isPending || nowMs > next.deadlineMs || this.#isStale(next)) break;
     }
     return end > at + 1 ? requests.slice(at + 1, end) : undefined;
@@ -192,6 +200,7 @@ export class Executor {
       records.recordsFor(request),
       request instanceof TransactionRequest ? request.steps : noSteps,
     );
+    txn.isSloppy = request.isSloppy;
     const execution = new Execution(this.#context, request, records.batch, records.store);
     if (!execution.run(txn, edits)) {
       this.#prepareRerun(records, request, txn);
@@ -199,6 +208,7 @@ export class Executor {
       return;
     }
     try {
+      if (request.isSloppy) completeSloppyRun(txn.view, records.batch.hintTarget !== undefined);
       const { changed, flushes } = txn.view;
       // A peer retries refused writes, so a read pipelined after them must be refused too.
       const isOrdered = changed.length + flushes.size > 0 || request.origin === 'peer';
@@ -233,7 +243,8 @@ export class Executor {
     try {
       request.prepareRerun(
         txn,
-        ({ slot }) => request.isSingleNode || this.#deps.ring.isOwner(slot),
+        ({ slot }) =>
+          request.isSingleNode || this.#deps.ring.isOwner(slot) || request.slots.includes(slot),
       );
     } catch (error) {
       // Replying may start further requests, which must not see the speculative changes.

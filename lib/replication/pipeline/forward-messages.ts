@@ -10,6 +10,8 @@
  *              | remove:  nothing
  *   reply      (varint request index | u8 isError | length-prefixed result or error text)*
  *
+ * The upper four bits of a request's flags hold the code of its policy (quorum-policy.ts).
+ *
  * Commands and their results are encoded by commands/forwarding/. The result of a key write is
  * u8 flags | context | old value | new value, or empty if it has nothing to report but success.
  */
@@ -25,6 +27,7 @@ import { decodeUpdate, updateBytes, writeUpdate } from '../../model/strings/upda
 import type { PutRequest, UpdateResult, WriteOptions } from '../coordinator/common/coordinator.ts';
 import type { KeyMessageHeader } from '../coordinator/common/message-header.ts';
 import { decodeKeyHeader, writeKeyHeader } from '../coordinator/common/message-header.ts';
+import { type QuorumPolicy, quorumPolicyOfCode } from '../coordinator/common/quorum-policy.ts';
 import { isBlindSet } from '../coordinator/common/update-core.ts';
 import type { TransactionTraits } from '../transactions/transaction.ts';
 
@@ -35,6 +38,7 @@ export type ForwardedKeyWrite =
 export interface ForwardedKeyRequest extends KeyMessageHeader {
   readonly write: ForwardedKeyWrite;
   readonly timeoutMs: number;
+  readonly policy: QuorumPolicy;
   readonly w: number;
   readonly r: number;
   readonly skipsLease: boolean;
@@ -43,6 +47,7 @@ export interface ForwardedKeyRequest extends KeyMessageHeader {
 export interface ForwardedCommands {
   readonly commands: Buffer;
   readonly timeoutMs: number;
+  readonly policy: QuorumPolicy;
   readonly traits: TransactionTraits | undefined;
 }
 
@@ -50,7 +55,8 @@ export type ForwardedRequest = ForwardedKeyRequest | ForwardedCommands;
 
 const ops = { update: 0, put: 1, remove: 2, commands: 3 } as const;
 const keyFlags = { skipsLease: 1, hasContext: 2, returnsContext: 4, detectsCreation: 8 } as const;
-const commandFlags = { overwrites: 1, declaresAllKeys: 2, editsString: 4 } as const;
+const commandFlags = { overwrites: 1, declaresAllKeys: 2, editsString: 4, skipsLease: 8 } as const;
+const policyShift = 4;
 const resultFlags = { applied: 1, hasBefore: 2, hasAfter: 4, isCreation: 8 } as const;
 
 export function writeForwardedCommands(writer: ByteWriter, request: ForwardedCommands): void {
@@ -58,7 +64,9 @@ export function writeForwardedCommands(writer: ByteWriter, request: ForwardedCom
   const flags =
     (traits?.overwrites ? commandFlags.overwrites : 0) |
     (traits?.declaresAllKeys ? commandFlags.declaresAllKeys : 0) |
-    (traits?.editsString ? commandFlags.editsString : 0);
+    (traits?.editsString ? commandFlags.editsString : 0) |
+    (traits?.skipsLease ? commandFlags.skipsLease : 0) |
+    (request.policy.code << policyShift);
   writer.byte(ops.commands).byte(flags).varint(timeoutMs).lengthPrefixed(commands);
 }
 
@@ -69,7 +77,8 @@ export function writeForwardedKeyRequest(writer: ByteWriter, request: ForwardedK
     (request.skipsLease ? keyFlags.skipsLease : 0) |
     (options?.context ? keyFlags.hasContext : 0) |
     (options?.returnsContext ? keyFlags.returnsContext : 0) |
-    (options?.detectsCreation ? keyFlags.detectsCreation : 0);
+    (options?.detectsCreation ? keyFlags.detectsCreation : 0) |
+    (request.policy.code << policyShift);
   const isRemove = write.op === 'put' && write.request.value === undefined;
   writer
     .byte(isRemove ? ops.remove : ops[write.op])
@@ -90,12 +99,16 @@ export function decodeForwardedRequests(body: Buffer): readonly ForwardedRequest
   const requests: ForwardedRequest[] = [];
   while (!reader.isAtEnd) {
     const op = reader.byte();
-    const flags = reader.byte();
+    const flagsAndPolicy = reader.byte();
+    const flags = flagsAndPolicy % (1 << policyShift);
+    const policy = quorumPolicyOfCode(flagsAndPolicy >> policyShift);
+    if (policy === undefined) throw reader.error('has an unknown quorum policy');
     const timeoutMs = reader.varint();
     if (op === ops.commands) {
       requests.push({
         commands: reader.bytes(reader.varint()),
         timeoutMs,
+        policy,
         traits: traitsOf(flags),
       });
       continue;
@@ -106,7 +119,17 @@ export function decodeForwardedRequests(body: Buffer): readonly ForwardedRequest
     const r = reader.varint();
     const write = readKeyWrite(reader, op, flags);
     const skipsLease = (flags & keyFlags.skipsLease) !== 0;
-    requests.push({ recordKey, layout, flushTimestamp, write, timeoutMs, w, r, skipsLease });
+    requests.push({
+      recordKey,
+      layout,
+      flushTimestamp,
+      write,
+      timeoutMs,
+      policy,
+      w,
+      r,
+      skipsLease,
+    });
   }
   return requests;
 }
@@ -117,6 +140,7 @@ function traitsOf(flags: number): TransactionTraits | undefined {
     overwrites: (flags & commandFlags.overwrites) !== 0,
     declaresAllKeys: (flags & commandFlags.declaresAllKeys) !== 0,
     editsString: (flags & commandFlags.editsString) !== 0,
+    skipsLease: (flags & commandFlags.skipsLease) !== 0,
   };
 }
 

@@ -17,6 +17,7 @@ import type { Replica } from '../../storage/replica/replica.ts';
 import type { UpdateResult } from '../coordinator/common/coordinator.ts';
 import type { LeadershipView } from '../coordinator/common/deps.ts';
 import { maxMessageBytes } from '../coordinator/common/outbox.ts';
+import type { QuorumPolicy } from '../coordinator/common/quorum-policy.ts';
 import type { TransactionTraits } from '../transactions/transaction.ts';
 import type { ForwardedKeyWrite, ForwardedRequest, ForwardedResult } from './forward-messages.ts';
 import {
@@ -41,6 +42,7 @@ export type RunCommands = (
   commands: Buffer,
   traits: TransactionTraits | undefined,
   deadlineMs?: number,
+  policy?: QuorumPolicy,
 ) => MaybePromise<Buffer>;
 
 /** Allowed error in the measured age of a message, whose clock token may be a ping interval old. */
@@ -97,12 +99,13 @@ export class ForwardService {
     if (nowMs > deadlineMs)
       throw new RedisError('CLUSTERDOWN the request timed out before it could start');
     if ('commands' in forwarded)
-      return this.#runCommands(forwarded.commands, forwarded.traits, deadlineMs);
+      return this.#runCommands(forwarded.commands, forwarded.traits, deadlineMs, forwarded.policy);
     const { recordKey, write, w, r, skipsLease } = forwarded;
     if (forwarded.layout < ring.oldest) throw new NotCoordinator();
     replica.observeFlush(recordKey.db, forwarded.flushTimestamp);
     const request = new KeyRequest('peer', recordKey, write, w, r);
     request.skipsLease = skipsLease;
+    request.policy = forwarded.policy;
     request.deadlineMs = deadlineMs;
     return this.#pipeline.submit(request);
   }

@@ -18,6 +18,12 @@ import type { OperationCounts } from '../coordinator/common/operation-counts.ts'
 import type { OutboxMessage } from '../coordinator/common/outbox.ts';
 import { callMember, Outbox } from '../coordinator/common/outbox.ts';
 import { NoResponseError } from '../coordinator/common/quorum-errors.ts';
+import {
+  defaultPolicy,
+  isStrict,
+  type QuorumPolicy,
+  quorumPolicy,
+} from '../coordinator/common/quorum-policy.ts';
 import type { ForwardedCommands, ForwardedResult } from './forward-messages.ts';
 import {
   readForwardedResult,
@@ -62,7 +68,7 @@ export class Forwarder {
     const result = new Deferred<Buffer>();
     this.#addCommands(
       member,
-      { commands, timeoutMs: this.#commandTimeoutMs(), traits: undefined },
+      { commands, timeoutMs: this.#commandTimeoutMs(), policy: defaultPolicy, traits: undefined },
       {
         isPending: true,
         decodeResult: (bytes) => result.resolve(bytes),
@@ -86,6 +92,7 @@ export class Forwarder {
       flushTimestamp: replica.flushed.of(recordKey.db),
       write,
       timeoutMs,
+      policy: this.#policyOf(request),
       w: request.w ?? configuredW,
       r,
       skipsLease,
@@ -95,7 +102,9 @@ export class Forwarder {
   }
 
   #forwardTransaction(member: number, request: TransactionRequest): void {
-    const { remote, traits } = request.options;
+    const { options, skipsLease } = request;
+    const { remote } = options;
+    const traits = skipsLease ? { ...options.traits, skipsLease } : options.traits;
     assert(remote !== undefined, 'a forwarded transaction must have a remote form');
     let commands: Buffer;
     try {
@@ -108,7 +117,15 @@ export class Forwarder {
     if (request.isExtensible) request.deadlineMs = nowMs + this.#commandTimeoutMs();
     request.deadlineMs += transferMs(commands.length);
     const timeoutMs = Math.max(0, Math.floor(request.deadlineMs - nowMs));
-    request.waitsFor = this.#addCommands(member, { commands, timeoutMs, traits }, request);
+    const policy = this.#policyOf(request);
+    request.waitsFor = this.#addCommands(member, { commands, timeoutMs, policy, traits }, request);
+  }
+
+  /** A request that is strict on this node stays strict, whatever the receiver's configuration. */
+  #policyOf({ policy, recordKeys }: WriteRequest): QuorumPolicy {
+    return isStrict(this.#deps, policy, recordKeys[0]?.db ?? 0)
+      ? quorumPolicy(true, 'nowhere')
+      : policy;
   }
 
   #addCommands(

@@ -60,7 +60,7 @@ export class LoadedRecords implements RecordSource {
 
   /** True if the request's records are exactly those of the local replica. */
   areLocal({ recordKeys }: WriteRequest): boolean {
-    if (this.store !== this.#deps.records) return false;
+    if (this.store !== this.#deps.records || this.batch.hintTarget !== undefined) return false;
     if (this.#known !== undefined)
       for (const { id } of recordKeys) if (this.#known.has(id)) return false;
     return true;

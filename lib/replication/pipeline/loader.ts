@@ -13,6 +13,7 @@ import { awaitAll, runWithCallbacks } from '../../base/maybe-promise.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { Record } from '../../model/causal/record.ts';
+import { holdsCollection } from '../../model/causal/visibility.ts';
 import type { FlushTimestamps } from '../../storage/records/flush-timestamps.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { HintStore } from '../../storage/replica/hint-store.ts';
@@ -22,17 +23,18 @@ import type { RecordStore } from '../../storage/replica/record-store.ts';
 import type { OpenStagedRecord, StagedRecord } from '../../storage/replica/staged-record.ts';
 import type { LeadershipView, OperationSettings } from '../coordinator/common/deps.ts';
 import type { ExpiryBarrier } from '../coordinator/common/expiry-barrier.ts';
+import { isStrict } from '../coordinator/common/quorum-policy.ts';
 import { overlappingR } from '../coordinator/common/read-quorum-tracker.ts';
 import type { QuorumRecord } from '../coordinator/reads/digest-reads.ts';
 import { Batch } from './batch.ts';
+import { CorruptRowStore } from './corrupt-row-store.ts';
 import { KeyRequest } from './key-request.ts';
 import type { LeafCheckListener } from './leaf-checks.ts';
 import type { LoadedRecordsDeps } from './loaded-records.ts';
 import { LoadedRecords } from './loaded-records.ts';
 import type { PendingCommits } from './pending-commits.ts';
 import type { QuorumLoader } from './quorum-loader.ts';
-import { SingleRecordStore } from './single-record-store.ts';
-import { batchReadQuorum } from './sloppy-quorum.ts';
+import { batchReadQuorum, maySkipReadQuorum } from './sloppy-quorum.ts';
 import { TransactionRequest } from './transaction-request.ts';
 import type { RequestWait, WriteRequest } from './write-request.ts';
 import { requestTimeoutError } from './write-request.ts';
@@ -109,26 +111,59 @@ class BatchLoad implements LeafCheckListener, RequestWait {
     let needsQuorum = lease !== undefined && lease.id !== 0;
     for (const request of requests) {
       request.waitsFor = this;
+      request.isSloppy = false;
       needsQuorum ||= request.access === 'modify';
     }
     if (first.isSingleNode) this.#loadLocal();
-    else if (first.skipsLease && !this.#deps.ring.isOwner(first.slots[0] ?? 0)) this.#loadHint();
+    else if (first.skipsLease && !this.#deps.ring.isOwner(first.slots[0] ?? 0))
+      this.#loadOnFallback();
     else if (needsQuorum) this.#loadQuorum('configured');
     else this.#loadLocal();
   }
 
-  /** A fallback executes on its hint for an owner that is down (Dynamo 4.6). */
-  #loadHint(): void {
-    const { hints, records, ring } = this.#deps;
-    const { access, slots } = this.#batch.first;
-    if (access === 'modify') {
+  /**
+   * A fallback executes on behalf of an owner that is down (Dynamo 4.6). It works on a copy among its
+   * own records, which starts from the hints that it holds.
+   */
+  #loadOnFallback(): void {
+    const { hints, ring } = this.#deps;
+    const batch = this.#batch;
+    if (
+      batch.requests.some(
+        ({ access, policy }) => access === 'modify' && policy.sloppy !== 'anywhere',
+      )
+    ) {
       this.#fail(new NotCoordinator());
       return;
     }
-    const owners = ring.ownersOf(slots[0] ?? 0);
-    const owner = owners.find((member) => ring.isDown(member)) ?? owners[0] ?? ring.self;
-    this.#store = SingleRecordStore.forHint(records, hints, owner, ring.idBytesOf(owner));
-    this.#loadLocal();
+    const owners = ring.ownersOf(batch.first.slots[0] ?? 0);
+    const targets = owners.map((owner) => ring.idBytesOf(owner));
+    batch.hintTarget = owners.find((member) => ring.isDown(member)) ?? owners[0];
+    this.#markSloppy();
+    const readHints = async (recordKey: RecordKey): Promise<void> => {
+      const record = await hints.read(targets, recordKey);
+      // A collection's metadata is of no use without its elements.
+      if (record === undefined || holdsCollection(record)) return;
+      this.#known ??= new Map();
+      this.#known.set(recordKey.id, { record, isReplicated: true });
+    };
+    this.#loadLocalAfter(
+      Promise.all(batch.recordKeys.filter(({ isElement }) => !isElement).map(readHints)),
+    );
+  }
+
+  #markSloppy(): void {
+    for (const request of this.#batch.requests) request.isSloppy = request.access === 'modify';
+  }
+
+  /** True if the key has lost its read quorum, and the batch can do without. */
+  #isSloppy(recordKey: RecordKey): boolean {
+    const { ring } = this.#deps;
+    const r = batchReadQuorum(this.#deps, this.#batch, recordKey);
+    return (
+      ring.countUp(ring.ownersOf(recordKey.slot)) < r &&
+      maySkipReadQuorum(this.#deps, this.#batch, recordKey)
+    );
   }
 
   #loadQuorum(mode: 'configured' | 'overlapping'): void {
@@ -170,9 +205,12 @@ class BatchLoad implements LeafCheckListener, RequestWait {
       return;
     }
     const isOptional = requests.every(({ access }) => access !== 'modify');
+    const isSloppy = this.#isSloppy(recordKey);
+    if (isSloppy) this.#markSloppy();
     try {
       const found = await quorum.read(recordKey, {
-        r: batchReadQuorum(this.#deps, this.#batch, recordKey),
+        strict: requests.some(({ policy }) => isStrict(this.#deps, policy, recordKey.db)),
+        r: isSloppy ? 1 : batchReadQuorum(this.#deps, this.#batch, recordKey),
         preferredR: this.#preferredR(recordKey),
         grantor: lease?.grantorOf(recordKey),
         writesBack: recordKeys.length > 1 && !isOptional,
@@ -181,7 +219,11 @@ class BatchLoad implements LeafCheckListener, RequestWait {
       this.#known ??= new Map();
       this.#known.set(recordKey.id, found);
     } catch (error) {
-      if (!isOptional || !hasCode(error, 'unavailable')) throw error;
+      if (!hasCode(error, 'unavailable')) throw error;
+      // Owners may have gone down during the read.
+      if (!isSloppy && this.#isSloppy(recordKey)) return this.#read(recordKey);
+      const onlyAdds = isSloppy && requests.every(({ policy }) => policy.sloppy === 'anywhere');
+      if (!isOptional && !onlyAdds) throw error;
     }
   }
 
@@ -272,6 +314,7 @@ class BatchLoad implements LeafCheckListener, RequestWait {
   #needsOverlappingRead(staged: StagedRecord): boolean {
     const { recordKey } = staged;
     if (this.#quorum === 'overlapping' || this.#store !== this.#deps.records) return false;
+    if (this.#batch.hintTarget !== undefined) return false;
     const hasRead = this.#quorum !== 'none';
     if (hasRead && this.#preferredR(recordKey) >= this.#overlappingR(recordKey)) return false;
     const isCollection = staged.holdsCollection();
@@ -306,11 +349,12 @@ class BatchLoad implements LeafCheckListener, RequestWait {
     const { quorum, records, replica } = this.#deps;
     const { first, recordKeys } = this.#batch;
     if (first instanceof KeyRequest && first.replacesCorrupt && this.#store === records) {
-      this.#store = SingleRecordStore.forCorruptRow(records, replica);
+      this.#store = new CorruptRowStore(records, replica);
       this.#loadLocalAfter(undefined);
       return;
     }
-    const repairs = first.isSingleNode ? [] : recordKeys.map((key) => quorum.repairIfCorrupt(key));
+    const isOwner = !first.isSingleNode && this.#batch.hintTarget === undefined;
+    const repairs = isOwner ? recordKeys.map((key) => quorum.repairIfCorrupt(key)) : [];
     const isRepaired = (await Promise.all(repairs)).includes(true);
     if (isRepaired) this.#batch.deferAll();
     if (isRepaired) this.#finish();

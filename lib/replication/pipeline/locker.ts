@@ -97,10 +97,8 @@ export class Locker {
   }
 
   #startInRing(group: LockGroup, slot: number): void {
-    const { decisions, inFlight, longWaits, ring, system } = this.#deps;
-    // A fallback writes to hints, one record at a time.
-    const isFallback = group.skipsLease && !ring.isOwner(slot);
-    const batch = takeBatch(group, isFallback ? 1 : nextBatchSize(group.requests));
+    const { decisions, inFlight, longWaits, system } = this.#deps;
+    const batch = takeBatch(group, nextBatchSize(group.requests));
     batch.beganAtMs = system.clock.monotonicMs();
     batch.inFlight = inFlight.begin();
     batch.decisions = decisions.begin();

@@ -31,6 +31,8 @@ import type {
   UpdateResult,
   WriteOptions,
 } from '../coordinator/common/coordinator.ts';
+import type { Quorum } from '../coordinator/common/quorum-policy.ts';
+import { defaultPolicy } from '../coordinator/common/quorum-policy.ts';
 import type { KeyWrite } from './key-request.ts';
 import { KeyRequest } from './key-request.ts';
 import type { LockTable } from './lock-table.ts';
@@ -63,21 +65,23 @@ export class NodeCoordinator implements Coordinator, MultiKeyAccess {
     update: Update,
     options?: WriteOptions,
   ): MaybePromise<UpdateResult> {
-    return this.#write(db, key, { op: 'update', update, options }, options?.w);
+    return this.#write(db, key, { op: 'update', update, options }, options);
   }
 
   put(db: number, key: Buffer, request: PutRequest): MaybePromise<VersionVector> {
-    return andThen(this.#write(db, key, { op: 'put', request }, request.w), ({ vv }) => vv);
+    return andThen(this.#write(db, key, { op: 'put', request }, request), ({ vv }) => vv);
   }
 
   #write(
     db: number,
     key: Buffer,
     write: KeyWrite,
-    w: number | undefined,
+    options: WriteOptions | undefined,
   ): MaybePromise<UpdateResult> {
     const deps = this.#deps;
-    return deps.submit(new KeyRequest(this.#origin, deps.locator.locate(db, key), write, w));
+    const request = new KeyRequest(this.#origin, deps.locator.locate(db, key), write, options?.w);
+    request.policy = options?.policy ?? defaultPolicy;
+    return deps.submit(request);
   }
 
   read(
@@ -185,7 +189,7 @@ export class NodeCoordinator implements Coordinator, MultiKeyAccess {
     return this.#afterAllWrites(() => this.#reader().flush(dbs));
   }
 
-  quorum(db: number): { readonly n: number; readonly r: number; readonly w: number } {
+  quorum(db: number): Quorum {
     return this.#reader().quorum(db);
   }
 

@@ -5,6 +5,8 @@ import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import { slotOf } from '../../model/ring/slots.ts';
 import type { KeyLocator } from '../../storage/records/record-key.ts';
 import type { Coordinator, KeysCoordinator } from '../coordinator/common/coordinator.ts';
+import type { OperationSettings } from '../coordinator/common/deps.ts';
+import { defaultPolicy } from '../coordinator/common/quorum-policy.ts';
 import { chooseFlushTimestamp } from '../coordinator/ring-flush.ts';
 import type { ReplicationComponents } from '../coordinator/ring-reader.ts';
 import type {
@@ -15,6 +17,7 @@ import type {
 } from '../transactions/transaction.ts';
 import type { TransactionBackend } from '../transactions/transaction-backend.ts';
 import type { WritePipeline } from './pipeline.ts';
+import { sloppyFallbacks } from './sloppy-quorum.ts';
 import { TransactionRequest } from './transaction-request.ts';
 import { chooseExecutor } from './transaction-routing.ts';
 import { distinctSlots } from './write-request.ts';
@@ -22,6 +25,7 @@ import { distinctSlots } from './write-request.ts';
 export interface NodeTransactionsDeps {
   readonly locator: KeyLocator;
   readonly ring: RingView;
+  readonly settings: () => OperationSettings;
   isSingleNode(): boolean;
 }
 
@@ -34,15 +38,23 @@ export class NodeTransactions implements TransactionManager {
     this.#pipeline = pipeline;
   }
 
-  run<T>(options: TransactionOptions<T>, body: (txn: Transaction) => T): MaybePromise<T> {
-    return this.#pipeline.submit(new TransactionRequest(this.#deps.locator, options, body));
+  run<T>(
+    options: TransactionOptions<T>,
+    body: (txn: Transaction) => T,
+    policy = defaultPolicy,
+  ): MaybePromise<T> {
+    const request = new TransactionRequest(this.#deps.locator, options, body);
+    request.policy = policy;
+    return this.#pipeline.submit(request);
   }
 
-  nodeFor(db: number, keys: readonly Buffer[]): KeysCoordinator {
+  nodeFor(db: number, keys: readonly Buffer[], policy = defaultPolicy): KeysCoordinator {
     const { locator, ring } = this.#deps;
     if (this.#deps.isSingleNode()) return 'here';
     const recordKeys = keys.map((key) => locator.locate(db, key));
-    const member = chooseExecutor(this.#deps, distinctSlots(recordKeys), recordKeys, undefined);
+    const member =
+      chooseExecutor(this.#deps, distinctSlots(recordKeys), recordKeys, undefined) ??
+      sloppyFallbacks(this.#deps, { policy, recordKeys })[0];
     if (member === undefined) return 'cross-shard';
     return member === ring.self ? 'here' : { peer: ring.idOf(member) };
   }
@@ -97,7 +109,9 @@ export function createRingBackend(
       areAllUp: ({ slot }) => !ring.ownersOf(slot).some((owner) => ring.isDown(owner)),
       quorumsOverlap: ({ db, slot }) => {
         const { r, w } = settings().quorum(db);
-        return r + w > ring.ownersOf(slot).length;
+        const owners = ring.ownersOf(slot);
+        if (deps.sloppyWrites.areUndelivered || ring.countUp(owners) < r) return false;
+        return r + w > owners.length;
       },
       reconcile: (recordKey) => replica.elements.markInconsistent(recordKey),
     },

@@ -23,6 +23,7 @@ import { transferMs } from '../coordinator/common/deadlines.ts';
 import type { LeadershipView } from '../coordinator/common/deps.ts';
 import { maxMessageBytes } from '../coordinator/common/outbox.ts';
 import { uncertainWriteError } from '../coordinator/common/quorum-errors.ts';
+import { isStrict } from '../coordinator/common/quorum-policy.ts';
 import type {
   BatchedRequest,
   BatchTarget,
@@ -34,9 +35,9 @@ import type { ExecutedTransaction } from './commit.ts';
 import { commitStatus, encodeCommit } from './commit-messages.ts';
 import { KeyRequest } from './key-request.ts';
 import type { PendingCommits } from './pending-commits.ts';
-import type { ReplicationDeps } from './replication.ts';
+import type { ReplicationDeps, ReplicationOptions } from './replication.ts';
 import { deferLocalWrite, Replication } from './replication.ts';
-import { allowsSloppyQuorum } from './sloppy-quorum.ts';
+import { allowsSloppyQuorum, isStringWrite } from './sloppy-quorum.ts';
 import type { RequestWait, WriteRequest } from './write-request.ts';
 
 export interface QuorumCommitDeps extends ReplicationDeps {
@@ -119,9 +120,9 @@ export class QuorumCommit implements BatchedRequest, CommitWaiter, RequestWait {
 
   #mayShareMessage(): boolean {
     const { ring } = this.#deps;
-    const { rows, store } = this.#executed;
+    const { rows } = this.#executed;
     const owners = this.#owners;
-    if (store.hintTarget !== undefined || !owners.includes(ring.self)) return false;
+    if (!owners.includes(ring.self) || this.#executed.batch?.hintTarget !== undefined) return false;
     for (const { recordKey } of rows) {
       for (const set of ring.ownerSets(recordKey.slot)) {
         if (set !== owners && !isSameSet(set, owners)) return false;
@@ -260,22 +261,26 @@ export class QuorumCommit implements BatchedRequest, CommitWaiter, RequestWait {
 
   #continuePerRecord(startedAtMs: number = this.#deps.system.clock.monotonicMs()): void {
     const { commitMessages, ring } = this.#deps;
-    const { rows, store } = this.#executed;
+    const { batch, request, rows } = this.#executed;
     // These messages must not overtake earlier transactions.
     commitMessages.flush();
     if (this.#perRecord !== undefined) return;
     // Hints are allowed during a layout change, because the new owners may not be up yet.
     const isStable = ring.layouts.length === 1 && ring.version === this.#layout;
-    const needs = {
+    const refusesHints = isStable && !this.#isLoneRecord() && !this.#allowsHints();
+    const isSloppy =
+      request.isSloppy || (isStable && !refusesHints && !isStringWrite(rows, request));
+    const needs = (recordKey: RecordKey): ReplicationOptions => ({
       w: this.#w,
       reportUnseen: this.#isOverwrite(),
-      onBehalfOf: store.hintTarget ?? ring.self,
-      isStrict: isStable && !this.#isLoneRecord() && !this.#allowsHints(),
-    };
+      onBehalfOf: batch?.hintTarget ?? ring.self,
+      isStrict: refusesHints || isStrict(this.#deps, request.policy, recordKey.db),
+      isPartial: isSloppy && (recordKey.isElement || !request.ignoresValue(recordKey)),
+    });
     const holders = this.#owners.filter((_, at) => (this.#holders & (1 << at)) !== 0);
     const replications = rows.map(({ recordKey, row }) => {
       this.#deps.leadership.heartbeat();
-      return new Replication(this.#deps, recordKey, readRecord(row), needs, {
+      return new Replication(this.#deps, recordKey, readRecord(row), needs(recordKey), {
         holders,
         startedAtMs,
       });
@@ -313,13 +318,10 @@ export class QuorumCommit implements BatchedRequest, CommitWaiter, RequestWait {
   #storeHints(owner: number): void {
     const { hints, ring } = this.#deps;
     const target = ring.idBytesOf(owner);
+    const kind = this.#executed.request.isSloppy ? 'partial' : 'courtesy';
     void deferLocalWrite(() => {
       for (const { recordKey, row } of this.#executed.rows)
-        runWithCallbacks(
-          () => hints.put(target, recordKey, readRecord(row), 'courtesy'),
-          noop,
-          noop,
-        );
+        runWithCallbacks(() => hints.put(target, recordKey, readRecord(row), kind), noop, noop);
     });
   }
 
@@ -328,6 +330,9 @@ export class QuorumCommit implements BatchedRequest, CommitWaiter, RequestWait {
     if (waiter === undefined) return;
     this.#waiter = undefined;
     this.#settled?.resolve();
+    const { batch, request } = this.#executed;
+    if (error === undefined && request.isSloppy)
+      this.#deps.counts.countSloppy(batch?.hintTarget !== undefined);
     if (error === undefined) waiter.resolve();
     else waiter.reject(error);
     this.#deps.pendingCommits.end(this.#number, this.#executed.rows, error);

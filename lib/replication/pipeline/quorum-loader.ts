@@ -12,6 +12,7 @@ import type { RecordKey } from '../../storage/records/record-key.ts';
 import { largeCollectionSize } from '../../storage/replica/collections/collection-discovery.ts';
 import type { TermsView } from '../coordinator/common/deps.ts';
 import { RequestBatcher } from '../coordinator/common/request-batcher.ts';
+import type { SloppyWriteTracker } from '../coordinator/common/sloppy-write-tracker.ts';
 import type { DigestReads, QuorumRecord } from '../coordinator/reads/digest-reads.ts';
 import type { ElementReads } from '../coordinator/reads/element-reads.ts';
 import type { QuorumReadDeps } from '../coordinator/reads/quorum-read.ts';
@@ -24,6 +25,7 @@ import { pipelineKinds } from './peer-kinds.ts';
 export interface QuorumLoaderDeps extends QuorumReadDeps, LeafCheckDeps {
   readonly lastMessages: Pick<FailedPeerDrain, 'hasRecentDisconnect' | 'allDrained'>;
   readonly store: Store;
+  readonly sloppyWrites: SloppyWriteTracker;
   readonly terms: TermsView;
 }
 
@@ -38,6 +40,8 @@ export interface KeyReadPlan {
   readonly writesBack: boolean;
   /** True if the key is about to be replaced. */
   readonly isOverwrite: boolean;
+  /** True if hints do not count toward `r`. */
+  readonly strict: boolean;
 }
 
 export class QuorumLoader {
@@ -110,8 +114,11 @@ export class QuorumLoader {
       if (row) return { record: replica.decodeRow(recordKey, row).copy(), isReplicated: true };
     }
     const found = plan.writesBack
-      ? { record: await this.#records.readRecord(recordKey, r, grantor), isReplicated: true }
-      : await this.#records.readForWrite(recordKey, r, grantor);
+      ? {
+          record: await this.#records.readRecord(recordKey, r, plan.strict, grantor),
+          isReplicated: true,
+        }
+      : await this.#records.readForWrite(recordKey, r, plan.strict, grantor);
     const { record } = found;
     if (this.#isBehind(recordKey, record)) await this.#mergeLocally(recordKey, record);
     if (!isCollection && (holdsCollection(record) || (await this.#hasElements(recordKey))))

@@ -63,6 +63,8 @@ export interface ReplicationOptions {
   readonly onBehalfOf: number;
   /** Disables fallbacks, as `quorum-strict` does. */
   readonly isStrict?: boolean;
+  /** True if the record may lack part of the value, so that its hints must not count toward R. */
+  readonly isPartial?: boolean;
 }
 
 /** The progress that a record has made as part of its transaction (quorum-commit.ts). */
@@ -105,6 +107,7 @@ export class Replication implements CommitWaiter, TimeoutListener {
   /** The owner for which the local commit counts. */
   readonly #onBehalfOf: number;
   readonly #isStrict: boolean;
+  readonly #isPartial: boolean;
   readonly #startedAtMs: number;
   #secondLook: TimeoutEntry | undefined;
 
@@ -131,6 +134,7 @@ export class Replication implements CommitWaiter, TimeoutListener {
     this.#deps = deps;
     this.#onBehalfOf = needs.onBehalfOf;
     this.#isStrict = needs.isStrict === true;
+    this.#isPartial = needs.isPartial === true;
     this.recordKey = recordKey;
     const sets = deps.ring.ownerSets(recordKey.slot);
     this.#core = new WriteQuorumTracker(needs.w, sets);
@@ -171,8 +175,28 @@ export class Replication implements CommitWaiter, TimeoutListener {
     this.#secondLook = hedge.add(this, this.#startedAtMs);
   }
 
+  /** A fallback has only committed its working copy so far. Its hint is what counts toward W. */
   resolve(): void {
-    this.#held(this.#deps.ring.self, this.#onBehalfOf);
+    const { self } = this.#deps.ring;
+    const owner = this.#onBehalfOf;
+    if (owner === self) this.#held(self, self);
+    else
+      this.#keepHint(owner, 'load-bearing').then(
+        () => this.#held(self, owner),
+        () => this.#missed(),
+      );
+  }
+
+  #keepHint(owner: number, kind: HintKind): Promise<unknown> {
+    const { hints, ring } = this.#deps;
+    return deferLocalWrite(() =>
+      hints.put(
+        ring.idBytesOf(owner),
+        this.recordKey,
+        this.record,
+        this.#isPartial ? 'partial' : kind,
+      ),
+    );
   }
 
   reject(): void {
@@ -237,13 +261,11 @@ export class Replication implements CommitWaiter, TimeoutListener {
   }
 
   #hint(owner: number): void {
-    const { ring, transport, hints } = this.#deps;
+    const { ring, transport } = this.#deps;
     const fallback = this.#nextFallback(owner);
     const target = ring.idBytesOf(owner);
-    const keep = (kind: HintKind) =>
-      deferLocalWrite(() => hints.put(target, this.recordKey, this.record, kind));
     if (fallback === undefined) {
-      runWithCallbacks(() => keep('courtesy'), noop, noop);
+      runWithCallbacks(() => this.#keepHint(owner, 'courtesy'), noop, noop);
       return;
     }
     const version = ring.version;
@@ -258,17 +280,16 @@ export class Replication implements CommitWaiter, TimeoutListener {
         this.#hint(owner);
         this.#missed();
       };
-      runWithCallbacks(() => keep('load-bearing'), kept, resume);
+      runWithCallbacks(() => this.#keepHint(owner, 'load-bearing'), kept, resume);
       return;
     }
+    const kind = this.#isPartial ? coordinatorKinds.partialHint : coordinatorKinds.hint;
     const body = encodeHint(headerForWrite(this.#deps, this.recordKey), target, this.record);
     const timeoutMs = timeoutForSize(this.#deps, body.length);
-    transport
-      .call(ring.idOf(fallback), coordinatorKinds.hint, body, timeoutMs)
-      .listen(kept, (error) => {
-        const hint = (): void => this.#hint(owner);
-        this.#again({ error, member: fallback, version }, hint, hint);
-      });
+    transport.call(ring.idOf(fallback), kind, body, timeoutMs).listen(kept, (error) => {
+      const hint = (): void => this.#hint(owner);
+      this.#again({ error, member: fallback, version }, hint, hint);
+    });
   }
 
   /**
@@ -312,8 +333,8 @@ export class Replication implements CommitWaiter, TimeoutListener {
    * Returns an unused fallback that is up. A coordinator that is itself a fallback counts as used.
    */
   #nextFallback(owner: number): number | undefined {
-    const { ring, settings } = this.#deps;
-    if (this.#isStrict || settings().strict) return undefined;
+    const { ring } = this.#deps;
+    if (this.#isStrict) return undefined;
     return ring
       .hintHoldersOf(this.recordKey.slot, owner)
       .find((member) => !this.#fallbacks.includes(member) && ring.status(member) === 'up');

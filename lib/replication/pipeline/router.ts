@@ -17,9 +17,11 @@ import { slotCount } from '../../model/ring/slots.ts';
 import type { KeyLocator } from '../../storage/records/record-key.ts';
 import type { LeadershipView, OperationSettings } from '../coordinator/common/deps.ts';
 import { NoResponseError, tooFewReplicasError } from '../coordinator/common/quorum-errors.ts';
-import { ownerRoutes, sloppyRoutes } from '../coordinator/common/routes.ts';
+import { isStrict } from '../coordinator/common/quorum-policy.ts';
+import { fallbackRoutes, ownerRoutes } from '../coordinator/common/routes.ts';
 import type { Forwarder } from './forwarder.ts';
 import { KeyRequest } from './key-request.ts';
+import { sloppyFallbacks } from './sloppy-quorum.ts';
 import { TransactionRequest } from './transaction-request.ts';
 import { chooseExecutor } from './transaction-routing.ts';
 import type { WriteRequest } from './write-request.ts';
@@ -154,12 +156,15 @@ export class Router {
     const { ring } = this.#deps;
     const { slots } = request;
     if (request instanceof KeyRequest) return this.#chooseForKey(request);
+    request.skipsLease = false;
     // A transaction that leases a known set of keys gains nothing from running elsewhere.
     const prefersSelf = !request.isForwardable || (slots.length > 1 && request.access !== 'modify');
     if (prefersSelf && slots.every((slot) => ring.isOwner(slot))) return ring.self;
     if (!request.isForwardable) return undefined;
     const target = request instanceof TransactionRequest ? request.options.target : undefined;
-    return chooseExecutor(this.#deps, slots, request.recordKeys, target);
+    const owner = chooseExecutor(this.#deps, slots, request.recordKeys, target);
+    request.skipsLease = owner === undefined;
+    return owner ?? sloppyFallbacks(this.#deps, request)[0];
   }
 
   #chooseForKey(request: KeyRequest): number | undefined {
@@ -169,8 +174,11 @@ export class Router {
     const coordinator = hasFailedOver ? undefined : ring.coordinatorOf(recordKey.slot);
     request.skipsLease = coordinator === undefined;
     if (coordinator !== undefined) return coordinator;
-    const routes = request.access === 'modify' ? ownerRoutes : sloppyRoutes;
-    return routes(this.#deps, recordKey).find((member) => !retries?.excluded.includes(member));
+    const routes = [...ownerRoutes(this.#deps, recordKey)];
+    if (request.access === 'modify') routes.push(...sloppyFallbacks(this.#deps, request));
+    else if (!isStrict(this.#deps, request.policy, recordKey.db))
+      routes.push(...fallbackRoutes(this.#deps, recordKey));
+    return routes.find((member) => !retries?.excluded.includes(member));
   }
 
   #noRouteError(request: WriteRequest): unknown {

@@ -10,7 +10,7 @@ import type { VisibleValue } from '../../model/strings/update.ts';
 import type { KeyLocator, RecordKey } from '../../storage/records/record-key.ts';
 import { distinctKeys } from '../../storage/records/record-key.ts';
 import { StepCache } from '../transactions/step-cache.ts';
-import type { PopRecipient, Transaction, TransactionOptions } from '../transactions/transaction.ts';
+import type { PopRecipient, TransactionOptions } from '../transactions/transaction.ts';
 import type { TransactionAttempt } from '../transactions/transaction-attempt.ts';
 import type { RequestOrigin } from './write-request.ts';
 import { WriteRequest } from './write-request.ts';
@@ -24,9 +24,13 @@ export class TransactionRequest<T = unknown> extends WriteRequest<T> {
   readonly options: TransactionOptions<T>;
   readonly steps: StepCache = new StepCache();
   reruns = 0;
-  readonly #body: (txn: Transaction) => T;
+  readonly #body: (txn: TransactionAttempt) => T;
 
-  constructor(locator: KeyLocator, options: TransactionOptions<T>, body: (txn: Transaction) => T) {
+  constructor(
+    locator: KeyLocator,
+    options: TransactionOptions<T>,
+    body: (txn: TransactionAttempt) => T,
+  ) {
     super(
       originOf(options),
       options.traits?.overwrites === true ? 'overwrite' : 'modify',
@@ -34,6 +38,7 @@ export class TransactionRequest<T = unknown> extends WriteRequest<T> {
     );
     this.options = options;
     this.#body = body;
+    this.skipsLease = options.traits?.skipsLease === true;
     if (!this.isExtensible) this.deadlineMs = options.deadlineMs ?? 0;
   }
 

@@ -9,6 +9,7 @@ import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { StagedRow } from '../../storage/replica/record-store.ts';
 import { timeoutForSize } from '../coordinator/common/deadlines.ts';
 import type { OperationSettings } from '../coordinator/common/deps.ts';
+import { defaultPolicy, type QuorumPolicy } from '../coordinator/common/quorum-policy.ts';
 import type { TimeoutListener, TimeoutQueue } from '../coordinator/common/timeout-queue.ts';
 import type { PopRecipient } from '../transactions/transaction.ts';
 import type { TransactionAttempt } from '../transactions/transaction-attempt.ts';
@@ -75,6 +76,11 @@ export abstract class WriteRequest<T = unknown> implements TimeoutListener {
    * down or has refused it. It may then conflict with concurrent writes.
    */
   skipsLease = false;
+  policy: QuorumPolicy = defaultPolicy;
+  /** True if the request depends on its keys, but executes without a read quorum. */
+  isSloppy = false;
+  /** Cleared if provisional metadata could not be resolved, so that a read can proceed. */
+  resolvesMetadata = true;
   /** The position in this node's arrival order; see `RerouteQueue`. */
   sequence = 0;
   /** The member to which the current attempt was routed. */

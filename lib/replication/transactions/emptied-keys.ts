@@ -4,6 +4,7 @@
  * actor, including any that have not arrived here. This node has all its own writes, but it may be
  * missing elements written by other nodes, which the client did not ask to remove.
  */
+
 import { emptyBytes } from '../../base/bytes.ts';
 import {
   plainSibling,
@@ -22,7 +23,7 @@ export interface KeyOwnersView {
   ownActor(): Actor;
   /** True if all owners of the key are reachable. */
   areAllUp(recordKey: RecordKey): boolean;
-  /** True if read and write quorums overlap (R + W > N). */
+  /** True if a read sees every acknowledged write: R + W > N, and no write is sloppy. */
   quorumsOverlap(recordKey: RecordKey): boolean;
   /** Schedules a check of the key's metadata against its elements on a quorum (reconcile.ts). */
   reconcile(recordKey: RecordKey): void;

@@ -35,6 +35,7 @@ import type {
   UpdateResult,
   WriteOptions,
 } from '../coordinator/common/coordinator.ts';
+import type { Quorum } from '../coordinator/common/quorum-policy.ts';
 import { executePut, executeUpdate } from '../coordinator/common/update-core.ts';
 import { DatabaseView } from './database-view.ts';
 import type { KeyOwnersView } from './emptied-keys.ts';
@@ -77,6 +78,8 @@ export class TransactionView implements Coordinator, TransactionChanges {
   readonly missing: RecordKey[] = [];
   /** The run was aborted because the summary of an evicted collection was not enough. */
   needsFullCollections = false;
+  /** An EXPIRE has found no key or has deleted one, which only an owner can do reliably. */
+  needsOwner = false;
   readonly written = new WrittenBytes();
   readonly #backend: TransactionBackend;
   readonly #source: RecordSource;
@@ -186,7 +189,7 @@ export class TransactionView implements Coordinator, TransactionChanges {
     else if (reconciliation !== undefined) this.change(staged, reconciliation);
   }
 
-  quorum(db: number): { readonly n: number; readonly r: number; readonly w: number } {
+  quorum(db: number): Quorum {
     return this.#backend.outside.quorum(db);
   }
 
@@ -225,6 +228,7 @@ export class TransactionView implements Coordinator, TransactionChanges {
     if (survivingCollection(staged) !== undefined) this.revive(recordKey.db, recordKey.key);
     const isCreation = options?.detectsCreation === true && staged.visibleSibling === undefined;
     const result = this.#update(staged, update, options);
+    if (update.kind === 'expire' && result.after === undefined) this.needsOwner = true;
     return isCreation ? { ...result, isCreation } : result;
   }
 

@@ -16,6 +16,7 @@ import type { ElementKind } from '../../storage/engine/element-keys.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { PointLookupMode } from '../../storage/replica/point-lookup.ts';
 import type { Coordinator, KeysCoordinator } from '../coordinator/common/coordinator.ts';
+import type { QuorumPolicy } from '../coordinator/common/quorum-policy.ts';
 import type { KeyElements } from './key-elements.ts';
 
 /** Aborts a transaction body that needs data that has not been loaded. */
@@ -157,6 +158,8 @@ export interface TransactionTraits {
   readonly declaresAllKeys?: boolean;
   /** It is one command that modifies part of a string. Consecutive edits are stored as one write. */
   readonly editsString?: boolean;
+  /** Set by the forwarding node if it reaches no owner and has chosen a fallback. */
+  readonly skipsLease?: boolean;
 }
 
 /** The form in which a transaction is sent to another node. */
@@ -202,7 +205,7 @@ export interface TransactionOptions<T = unknown> {
 
 export interface TransactionManager {
   /** Returns the node that would update these keys atomically, or `cross-shard` if there is none. */
-  nodeFor(db: number, keys: readonly Buffer[]): KeysCoordinator;
+  nodeFor(db: number, keys: readonly Buffer[], policy?: QuorumPolicy): KeysCoordinator;
   /** True if some node, up or down, owns all the keys. */
   haveCommonOwner(keys: readonly DatabaseKey[]): boolean;
   /** True if this node can also run the transaction, at the cost of an extra message. */
@@ -212,5 +215,9 @@ export interface TransactionManager {
    * all writes are committed. If the result is pending and not yet expected (see `Deferred`), the
    * body and options may be used later, so the caller must then copy the buffers that they borrow.
    */
-  run<T>(options: TransactionOptions<T>, body: (txn: Transaction) => T): MaybePromise<T>;
+  run<T>(
+    options: TransactionOptions<T>,
+    body: (txn: Transaction) => T,
+    policy?: QuorumPolicy,
+  ): MaybePromise<T>;
 }

@@ -4,6 +4,7 @@
  * against this table. Directives that are recognized only for compatibility are in
  * `redis-directives.ts`.
  */
+
 import { clusterDirectives } from './cluster-directives.ts';
 import { renameCommandValue } from './rename-command.ts';
 import { tlsDirectives } from './tls-directives.ts';
@@ -11,6 +12,7 @@ import { userRules } from './user-rules.ts';
 import {
   addresses,
   choice,
+  databaseFlag,
   databaseQuorum,
   eventClasses,
   fileName,
@@ -472,6 +474,31 @@ export const directives: readonly SupportedDirective[] = [
     ...yesNo,
     mutable: true,
     summary: 'Count only owners toward a quorum; no means sloppy quorums with hinted handoff.',
+  },
+  {
+    name: 'quorum-strict-db',
+    default: '',
+    ...databaseFlag,
+    group: 2,
+    mutable: true,
+    summary: 'DB yes|no|default: override quorum-strict for one database.',
+  },
+  {
+    name: 'sloppy-increments',
+    default: 'no',
+    ...yesNo,
+    mutable: true,
+    summary:
+      'Accept increments while most owners are unreachable. Totals stay exact, but replies may ' +
+      'repeat. Has no effect with quorum-strict.',
+  },
+  {
+    name: 'sloppy-increments-db',
+    default: '',
+    ...databaseFlag,
+    group: 2,
+    mutable: true,
+    summary: 'DB yes|no|default: override sloppy-increments for one database.',
   },
   {
     name: 'request-timeout-ms',

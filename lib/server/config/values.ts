@@ -2,6 +2,7 @@
  * Value types for directives. Each type has a parser for the arguments and an error message for
  * invalid input. Messages match Redis where it has an equivalent.
  */
+
 import { isKnownLocale } from '../../base/collation.ts';
 import { parseInteger, parseSize } from '../../base/units.ts';
 import { standardEventClasses } from '../../commands/notifications/notifier.ts';
@@ -143,6 +144,15 @@ export const databaseQuorum: DirectiveValueType = {
     return numbers.length === 3 && db >= 0 && r >= 1 && w >= 1 ? `${db} ${r} ${w}` : undefined;
   },
   expects: 'arguments must be DB R W',
+};
+
+/** Any number of pairs such as `1 yes`. The value `default` removes a database's override. */
+export const databaseFlag: DirectiveValueType = {
+  parse: (items) => {
+    const text = items.join(' ').trim().toLowerCase();
+    return /^((0|[1-9]\d{0,2}) (yes|no|default)( |$))*$/.test(text) ? text : undefined;
+  },
+  expects: 'arguments must be a database number and yes, no or default',
 };
 
 export const powerOfTwo: DirectiveValueType = {

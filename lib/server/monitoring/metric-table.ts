@@ -2,6 +2,7 @@
  * Name, type, labels and help text of every metric. Both `/metrics` and the reference in the manual
  * are generated from this table. Every numeric INFO field needs a row; a test checks that.
  */
+
 import { alertableErrors, type CommandCounters } from '../../commands/diagnostics/statistics.ts';
 import type { StoreState } from '../../storage/engine/store.ts';
 import {
@@ -291,6 +292,8 @@ export const metricGroups: readonly MetricGroup[] = [
       counter('read_quorum_failures', 'Reads that failed to reach a quorum.'),
       counter('writes', 'Writes of any data type, including transactions and scripts.'),
       counter('writes_sloppy', 'Record writes that needed a hint to reach their quorum.'),
+      counter('writes_sloppy_owner', 'Writes executed as an owner without a read quorum.'),
+      counter('writes_sloppy_fallback', 'Writes executed as a fallback without a read quorum.'),
       counter('writes_uncertain', 'Writes that failed but may have been applied.'),
       counter(
         'write_quorum_failures',
@@ -308,6 +311,7 @@ export const metricGroups: readonly MetricGroup[] = [
   {
     title: 'Hints and anti-entropy',
     metrics: [
+      gauge('unowned_records_pending', '1 while the node may hold records that it does not own.'),
       gauge('hints_pending', 'Hints waiting for delivery to their owners.'),
       gauge(
         'hints_load_bearing',

@@ -113,6 +113,9 @@ export function createDispatcher(
       transactions.run({ keys: [{ db, key }], r: readQuorum }, body);
     reconciliations.run(1, reconcile).catch(retryLater);
   };
+  sweeper.onProvisional = (meta) => {
+    if (coordination.operations.coordinatesWithQuorum(meta)) sweeper.onInconsistent(meta);
+  };
   return dispatch;
 }
 

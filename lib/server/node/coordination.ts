@@ -194,6 +194,10 @@ export class Coordination {
     return this.#deps.ringClock.offsetMs;
   }
 
+  get mayHoldUnownedRecords(): boolean {
+    return !this.#movement.hasNoStraysSince(Number.POSITIVE_INFINITY);
+  }
+
   get membersUp(): number {
     const { ring } = this.#components;
     return ring.active.filter((member) => ring.status(member) === 'up').length;

@@ -78,13 +78,14 @@ function memberFields({ coordination, topology }: DynamoInfoDeps): InfoFields {
   ];
 }
 
-function hintFields({ hints, counts, system }: DynamoInfoDeps): InfoFields {
+function hintFields({ coordination, hints, counts, system }: DynamoInfoDeps): InfoFields {
   const { oldestAtMs } = hints;
   return [
     ['hints_pending', hints.pending],
     ['hints_load_bearing', hints.loadBearing],
     ['hints_bytes', hints.bytes],
     ['hints_delivered', counts.hintsDelivered],
+    ['unowned_records_pending', coordination.mayHoldUnownedRecords ? 1 : 0],
     ['hint_oldest_age_ms', oldestAtMs === 0 ? 0 : Math.max(0, system.clock.wallMs() - oldestAtMs)],
   ];
 }
@@ -96,6 +97,8 @@ function operationFields({ replica, counts }: DynamoInfoDeps): InfoFields {
     ['reads_with_siblings', replica.valueReader.readsWithSiblings],
     ['writes', counts.writes],
     ['writes_sloppy', counts.writesSloppy],
+    ['writes_sloppy_owner', counts.writesSloppyOwner],
+    ['writes_sloppy_fallback', counts.writesSloppyFallback],
     ['writes_uncertain', counts.writesUncertain],
     ['second_rounds', counts.secondRounds],
     ['forwards', counts.forwards],

@@ -244,7 +244,8 @@ async function start(
   sweeper.start(await loadReclaimedTimestamps(store, databases));
   hints.start();
   await coordination.start(
-    (commands, traits, deadlineMs) => dispatch.runForwarded(commands, traits, deadlineMs),
+    (commands, traits, deadlineMs, policy) =>
+      dispatch.runForwarded(commands, traits, deadlineMs, policy),
     dispatch,
   );
 }

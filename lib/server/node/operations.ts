@@ -6,6 +6,7 @@ import type { Topology } from '../../cluster/membership/topology.ts';
 import type { PeerId, PeerRequestHandler } from '../../cluster/transport/transport.ts';
 import { wakesBlockedClients } from '../../commands/stream/stream-format.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
+import { overlappingR } from '../../replication/coordinator/common/read-quorum-tracker.ts';
 import type { MasterSlots } from '../../replication/coordinator/master-slots.ts';
 import {
   type PeerRequestCategory,
@@ -37,6 +38,7 @@ import type { TransactionManager } from '../../replication/transactions/transact
 import { UnackedPops } from '../../replication/transactions/unacked-pops.ts';
 import { WaitQueues } from '../../replication/transactions/wait-queues.ts';
 import { elementKinds, parseElementKey } from '../../storage/engine/element-keys.ts';
+import type { RecordKey } from '../../storage/records/record-key.ts';
 import { parentRecordKey } from '../../storage/records/record-key.ts';
 
 export interface OperationsDeps {
@@ -92,8 +94,11 @@ export class Operations {
       isSingleNode,
       holdsOnlyCopy: () => options.topology.isOnlyDataHolder && deps.hints.pending === 0,
     });
-    const { locator, ring } = deps;
-    this.transactions = new NodeTransactions({ locator, ring, isSingleNode }, this.#pipeline);
+    const { locator, ring, settings } = deps;
+    this.transactions = new NodeTransactions(
+      { locator, ring, settings, isSingleNode },
+      this.#pipeline,
+    );
     this.#transactionService = new TransactionService(deps, {
       grantor: this.#grantor,
       waits,
@@ -134,6 +139,15 @@ export class Operations {
     return this.#isSingleNode;
   }
 
+  /** True if this node coordinates the key, and reaches enough owners to see and repair all of it. */
+  coordinatesWithQuorum({ db, slot }: RecordKey): boolean {
+    const { ring, settings } = this.#deps;
+    if (this.#isSingleNode) return true;
+    const { n, r, w } = settings().quorum(db);
+    const hasQuorum = ring.countUp(ring.ownersOf(slot)) >= Math.max(r, w, overlappingR(n, w));
+    return hasQuorum && ring.coordinatorOf(slot) === ring.self;
+  }
+
   /** See `ClusterDeps.forward`. */
   runOn(peer: PeerId, commands: Buffer): MaybePromise<Buffer> {
     const member = this.#deps.ring.numberOf(peer);
@@ -158,6 +172,7 @@ export class Operations {
     const singleNode = new SingleNodeReader(replica, scanner, counts, {
       nodeName: () => ring.nameOf(ring.self),
       layout: () => ring.version,
+      quorum: (db) => this.#deps.settings().quorum(db),
       partitions: topology.identity.partitions,
       locator,
       mac,

@@ -34,6 +34,7 @@ import type { MerkleTrees } from '../../replication/antientropy/merkle-trees.ts'
 import { DamageTracker } from '../../replication/coordinator/common/damage-tracker.ts';
 import { ExpiryBarrier } from '../../replication/coordinator/common/expiry-barrier.ts';
 import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
+import { SloppyWriteTracker } from '../../replication/coordinator/common/sloppy-write-tracker.ts';
 import { Throttle } from '../../replication/coordinator/common/throttle.ts';
 import { TimeoutQueue } from '../../replication/coordinator/common/timeout-queue.ts';
 import { UnreplicatedTransactions } from '../../replication/coordinator/common/unreplicated-transactions.ts';
@@ -160,6 +161,7 @@ export async function createRingComponents(
     others: () => ring.others.filter((peer) => !ring.isDown(peer)).map((peer) => ring.idOf(peer)),
   });
   const damage = new DamageTracker(store);
+  const sloppyWrites = new SloppyWriteTracker(deps.hints, ring);
   late.pings = new Pings(deps.replica, deps.ringClock, {
     bootNonce: store.bootNonce,
     databases: hooks.databases,
@@ -170,10 +172,12 @@ export async function createRingComponents(
     term: () => leadership.term,
     nearestMs: () => membership.health.nearestMs,
     common: () => capabilities.common,
+    holdsSloppyWrites: () => deps.hints.mayHoldPartial,
     isDamaged: () => damage.isPossible,
     isDiskFull: () => store.space.isFull,
     onAnnouncement: (member, ping) => {
       late.components?.fullDisks.setPeer(member, ping.isDiskFull === true);
+      sloppyWrites.updateMember(member, ping.holdsSloppyWrites === true);
       damage.updateMember(member, ping.isDamaged);
       capabilities.update(member, ping.capabilities, ping.common);
       terms.update(member, ping.nonce, ping.term);
@@ -182,7 +186,7 @@ export async function createRingComponents(
     },
   });
   late.components = assembleComponents(deps, {
-    ...{ ...members, terms, leadership, lastMessages, damage },
+    ...{ ...members, terms, leadership, lastMessages, damage, sloppyWrites },
     ...{ inFlight, forwardedTransactions, decisions: writes, retirement },
   });
   return late.components;
@@ -243,7 +247,7 @@ function createLeadership(
 type CreatedComponents = Pick<
   RingComponents,
   | ('decisions' | 'lastMessages' | 'membership' | 'retirement' | 'ring' | 'forwardedTransactions')
-  | ('damage' | 'leadership' | 'terms' | 'inFlight')
+  | ('damage' | 'sloppyWrites' | 'leadership' | 'terms' | 'inFlight')
 >;
 
 function assembleComponents(deps: RingComponentsDeps, created: CreatedComponents): RingComponents {

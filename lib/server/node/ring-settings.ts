@@ -5,9 +5,13 @@
 
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import { maxRingStringBytes } from '../../model/strings/apply-update.ts';
-import type { OperationSettings, Quorum } from '../../replication/coordinator/common/deps.ts';
+import type { OperationSettings } from '../../replication/coordinator/common/deps.ts';
+import type {
+  FailureSettings,
+  Quorum,
+} from '../../replication/coordinator/common/quorum-policy.ts';
 import type { Config } from '../config/config.ts';
-import { databaseQuorums } from '../config/database-quorums.ts';
+import { databaseFlags, databaseQuorums } from '../config/database-quorums.ts';
 
 /** The parts of the ring that the settings depend on. */
 type RingShape = Pick<RingView, 'n' | 'layouts' | 'onChange'>;
@@ -18,23 +22,28 @@ type RingShape = Pick<RingView, 'n' | 'layouts' | 'onChange'>;
  */
 class Settings implements OperationSettings {
   readonly timeoutMs: number;
-  readonly strict: boolean;
   readonly limits: OperationSettings['limits'];
   readonly #defaultQuorum: Quorum;
   readonly #byDb: ReadonlyMap<number, Quorum>;
 
   constructor(config: Config, ring: RingShape, replicationFactor: number) {
     this.timeoutMs = config.number('request-timeout-ms');
-    this.strict = config.flag('quorum-strict');
     const maxStringBytes = config.number('proto-max-bulk-len');
     this.limits = {
       maxStringBytes: ring.n > 1 ? Math.min(maxStringBytes, maxRingStringBytes) : maxStringBytes,
       siblingLimit: config.number('sibling-limit'),
     };
-    this.#defaultQuorum = capQuorum(defaultQuorum(config, replicationFactor), ring);
-    this.#byDb = new Map(
-      [...databaseQuorums(config)].map(([db, quorum]) => [db, capQuorum(quorum, ring)]),
-    );
+    const sizes = databaseQuorums(config);
+    const strict = databaseFlags(config, 'quorum-strict-db');
+    const increments = databaseFlags(config, 'sloppy-increments-db');
+    const quorumOf = (db: number): Quorum =>
+      capQuorum(sizes.get(db) ?? defaultQuorum(config, replicationFactor), ring, {
+        strict: strict.get(db) ?? config.flag('quorum-strict'),
+        sloppyIncrements: increments.get(db) ?? config.flag('sloppy-increments'),
+      });
+    this.#defaultQuorum = quorumOf(-1);
+    const overridden = [...sizes.keys(), ...strict.keys(), ...increments.keys()];
+    this.#byDb = new Map(overridden.map((db) => [db, quorumOf(db)]));
   }
 
   quorum(db: number): Quorum {
@@ -64,6 +73,9 @@ export function watchOperationSettings(
 const watchedDirectives = [
   'request-timeout-ms',
   'quorum-strict',
+  'quorum-strict-db',
+  'sloppy-increments',
+  'sloppy-increments-db',
   'proto-max-bulk-len',
   'sibling-limit',
 ];
@@ -92,7 +104,18 @@ function defaultQuorum(config: Config, replicationFactor: number): Pick<Quorum, 
  * Caps R and W at N, which is itself capped at the number of members. During a layout change, W
  * follows the larger layout; in the smaller one, a write needs at most as many owners as exist.
  */
-function capQuorum({ r, w }: Pick<Quorum, 'r' | 'w'>, { n, layouts }: RingShape): Quorum {
+function capQuorum(
+  { r, w }: Pick<Quorum, 'r' | 'w'>,
+  { n, layouts }: RingShape,
+  { strict, sloppyIncrements }: FailureSettings,
+): Quorum {
   const largestN = Math.max(...layouts.map((layout) => layout.n));
-  return { n, r: Math.min(r, n), w: Math.min(w, largestN), configuredW: w };
+  return {
+    n,
+    r: Math.min(r, n),
+    w: Math.min(w, largestN),
+    configuredW: w,
+    strict,
+    sloppyIncrements,
+  };
 }

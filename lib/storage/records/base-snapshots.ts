@@ -6,8 +6,9 @@
  * A snapshot is identified by the dot that all its chunks share. It uses a different actor from
  * element writes, so a version vector of elements never covers chunks that are not referenced yet.
  *
- *   value of a metadata record = kind u8 | dot of each snapshot
+ *   value of a metadata record = kind u8 | dot of each snapshot | mark (provisional-mark.ts)
  */
+
 import { type Record, siblingKind } from '../../model/causal/record.ts';
 import { dotBytes, readDot, writeDots } from '../../model/causal/record-codec.ts';
 import {
@@ -36,7 +37,8 @@ export function activeSnapshots({ vv, siblings }: Record): VersionVector {
   const snapshots: Dot[] = [];
   for (const { kind, bytes } of siblings) {
     if (kind !== siblingKind.collection) continue;
-    for (let at = 1; at < bytes.length; at += dotBytes) snapshots.push(readDot(bytes, at));
+    for (let at = 1; at + dotBytes <= bytes.length; at += dotBytes)
+      snapshots.push(readDot(bytes, at));
   }
   if (snapshots.length === 0) return emptyVersionVector;
   return makeVersionVector(snapshots.filter((snapshot) => !coversDot(vv, snapshot)));

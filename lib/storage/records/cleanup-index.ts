@@ -2,6 +2,7 @@
  * Maintains the cleanup index (storage/engine/keys.ts), which schedules each record's next check
  * for expiry or purging.
  */
+
 import { emptyBytes } from '../../base/bytes.ts';
 import type { StoreChange } from '../engine/batch-row.ts';
 import { type CleanupIndexKind, cleanupIndexKey } from '../engine/keys.ts';
@@ -15,6 +16,8 @@ const indexByState: { readonly [Name in RecordState]: CleanupIndexKind | undefin
   shadowed: 'expires',
   'load-bearing': undefined,
   courtesy: undefined,
+  partial: undefined,
+  provisional: 'expires',
 };
 
 /** Returns the key of the record's cleanup index entry, or undefined if it needs none. */

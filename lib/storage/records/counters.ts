@@ -28,6 +28,7 @@ export const expiringKeysCounter = (db: number): number => db * 2 + 1;
 export function countersForState(db: number, state: RecordState | undefined): readonly number[] {
   switch (state) {
     case 'live':
+    case 'provisional':
       return [liveKeysCounter(db)];
     case 'expiring':
       return [liveKeysCounter(db), expiringKeysCounter(db)];
@@ -74,7 +75,7 @@ export function counterChanges(
 /** Adds a hint to all applicable hint counters. */
 export function countHint(key: Buffer, row: Buffer, count: AddToCounter): void {
   countHintRow(key, row, count);
-  if (readRecordStatus(row).state === 'load-bearing') count(quorumHintsCounter, 1);
+  if (readRecordStatus(row).state !== 'courtesy') count(quorumHintsCounter, 1);
 }
 
 /**

@@ -2,8 +2,10 @@
  * Record states, which determine how a record is counted and when it is cleaned up. Every row
  * stores its state (stored-record.ts).
  */
+
 import { type Record, siblingKind } from '../../model/causal/record.ts';
 import { liveSiblings, winningSibling } from '../../model/causal/visibility.ts';
+import { hasProvisional } from './provisional-mark.ts';
 
 /** These codes are stored on disk. Add new ones, but never change existing ones. */
 export const recordStateCodes = {
@@ -26,9 +28,13 @@ export const recordStateCodes = {
    * A best-effort hint that did not count toward W. For all hints, `dueAtMs` is the creation time.
    */
   courtesy: 6,
+  /** A hint of a sloppy write. It counts toward W, but may lack part of the value and so never toward R. */
+  partial: 7,
+  /** A collection whose type and expiry await resolution (provisional-metadata.ts). */
+  provisional: 8,
 } as const;
 export type RecordState = keyof typeof recordStateCodes;
-export type HintKind = Extract<RecordState, 'load-bearing' | 'courtesy'>;
+export type HintKind = Extract<RecordState, 'load-bearing' | 'courtesy' | 'partial'>;
 
 /** A record's state and the time of its next cleanup check. */
 export interface RecordStatus {
@@ -52,7 +58,11 @@ export function isDeadState(state: RecordState): boolean {
   return state === 'deleted' || state === 'expired';
 }
 
+/** Leaves time for the record to be committed before the sweeper reaches its index entry. */
+const resolutionDelayMs = 200;
+
 export function computeRecordStatus(record: Record, nowMs: number): RecordStatus {
+  if (hasProvisional(record)) return { state: 'provisional', dueAtMs: nowMs + resolutionDelayMs };
   const first = winningSibling(record.siblings);
   if (first !== undefined && first.kind !== siblingKind.tombstone) {
     const { expireAtMs } = first;

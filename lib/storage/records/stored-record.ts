@@ -10,6 +10,7 @@
  *   body = state u8 | cleanup time u48 | epoch u48 | actors n u8 | n times u48
  *        | record (causal/record-codec)
  */
+
 import { assert } from '../../base/assert.ts';
 import { copyInto, readU48, view, writeU48 } from '../../base/bytes.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
@@ -216,4 +217,9 @@ export function isDeadRow(row: Buffer, nowMs: number): boolean {
   if (!isExpired(dueAtMs, nowMs)) return false;
   if (state === 'expired') return true;
   return isDeadState(computeRecordStatus(readRecord(row), nowMs).state);
+}
+
+/** True if the row has a provisional sibling (provisional-mark.ts), even a flushed one. */
+export function isProvisionalRow(row: Buffer): boolean {
+  return row[rowBodyStart] === recordStateCodes.provisional;
 }

@@ -7,9 +7,8 @@
  *   load-bearing   Counted toward W, so an acknowledged write depends on it. It keeps this
  *                  status through merges and is removed only after delivery.
  *   courtesy       Did not count toward W. These are the first to be rejected.
- *
- * A fallback that coordinates a write uses actors stored with the hint (rule: actor lifetime).
- * Handing off the hint retires them, and the next write creates a new actor.
+ *   partial        Like load-bearing, but from a sloppy write that may not have seen the key. It
+ *                  does not count toward R, unless it is merged with a hint that does.
  */
 
 import { emptyBytes, ownedCopy } from '../../base/bytes.ts';
@@ -21,14 +20,15 @@ import { mergeRecords, type Record } from '../../model/causal/record.ts';
 import { withoutFlushed } from '../../model/causal/visibility.ts';
 import { hintKey, hintRange, hintRangeAfterNode, parseHintKey } from '../engine/keys.ts';
 import type { Store } from '../engine/store.ts';
-import { CurrentRow } from '../records/current-record.ts';
+import { noActors } from '../records/actor-allocator.ts';
+import { LazyRecord } from '../records/current-record.ts';
 import { mergedRecordForReply, mergeIncoming, withBorrowedRecord } from '../records/incoming.ts';
 import { parseRecordKey, RecordKey } from '../records/record-key.ts';
 import type { HintKind } from '../records/record-state.ts';
 import { encodeRecordRow, readRecord, readRecordStatus } from '../records/stored-record.ts';
 import { requireSpace } from './growth.ts';
 import { HintRows, hintCreatedAtMs, hintGrowthBytes } from './hint-rows.ts';
-import type { MutationResult, Replica } from './replica.ts';
+import type { Replica } from './replica.ts';
 import { readPage } from './rows/row-pages.ts';
 
 export interface HintStoreOptions {
@@ -42,6 +42,7 @@ export interface Hint {
   readonly record: Record;
   /** The stored bytes, which `removeIfUnchanged` compares. */
   readonly row: Buffer;
+  readonly kind: HintKind;
 }
 
 const removalBatchSize = 500;
@@ -59,6 +60,9 @@ export class HintStore {
   readonly #rows: HintRows;
   /** Number of best-effort (courtesy) hints rejected by the quota since startup. */
   refused = 0;
+  /** Number of writes that this node has executed as a fallback since startup. */
+  fallbackWrites = 0;
+  #hasSeenPartial = false;
 
   constructor(replica: Replica, store: Store, system: System, options: HintStoreOptions) {
     this.#replica = replica;
@@ -80,6 +84,12 @@ export class HintStore {
 
   get loadBearing(): number {
     return this.#rows.loadBearing;
+  }
+
+  /** True from the time a partial hint is stored or read until no hint counts toward W. */
+  get mayHoldPartial(): boolean {
+    this.#hasSeenPartial &&= this.loadBearing > 0 || this.#rows.projectedBytes > this.bytes;
+    return this.#hasSeenPartial;
   }
 
   get bytes(): number {
@@ -114,17 +124,18 @@ export class HintStore {
     return withBorrowedRecord(incoming, (take) =>
       this.#rows.change(hint, (row) => {
         const received = take();
-        const current = this.#current(row, 0);
+        const current = new LazyRecord(row, 0);
         const merged = mergeIncoming(current, received);
         const existing = row && kindOf(row);
-        const next = existing === 'load-bearing' ? existing : kind;
+        const next = mergeKinds(existing ?? kind, kind, recordKey);
+        this.#hasSeenPartial ||= next === 'partial';
         const record = merged ?? current.record;
         const result = mergedRecordForReply(
           received,
           withoutFlushed(record, this.#flushTimestamp(recordKey)),
         );
         if (merged === undefined && next === existing) return { result };
-        const encoded = this.#encodeRow(hint, row, current, { record, kind: next });
+        const encoded = this.#encodeRow(hint, row, { record, kind: next });
         this.#enforceQuota(hintGrowthBytes(hint, row, encoded), kind);
         return { row: encoded, result };
       }),
@@ -132,41 +143,36 @@ export class HintStore {
   }
 
   /**
-   * Like `Replica.mutate`, for a fallback that coordinates a write on behalf of `target`. The
-   * result is stored as a hint that counts toward W. The quota is checked only before executing,
-   * because afterwards the new dot may already have been sent to other nodes. One hint may
-   * therefore exceed the quota.
+   * Must be called before this node writes as a fallback, which leaves a working copy among its own
+   * records. Throws if the hints of the write would exceed the quota.
    */
-  coordinate<T>(
-    target: Buffer,
-    recordKey: RecordKey,
-    execute: (current: CurrentRow) => MutationResult<T>,
-  ): MaybePromise<T> {
-    const hint = hintRecordKey(target, recordKey);
-    return this.#rows.change(hint, (row) => {
-      this.#enforceQuota(1, 'load-bearing');
-      const current = this.#current(row, this.#flushTimestamp(recordKey));
-      const { record, result } = execute(current);
-      if (record === undefined) return { result };
-      return { row: this.#encodeRow(hint, row, current, { record, kind: 'load-bearing' }), result };
-    });
+  admitFallbackWrite(bytes: number): void {
+    this.#enforceQuota(bytes, 'load-bearing');
+    this.fallbackWrites += 1;
   }
 
   /**
-   * Returns a merged copy of the key's hints for `targets`, without flushed siblings, or undefined
-   * if there are none.
+   * Returns a merged copy of the key's hints for `targets`, without flushed siblings. Returns
+   * undefined if there are none, or only partial ones.
    */
   read(targets: readonly Buffer[], recordKey: RecordKey): MaybePromise<Record | undefined> {
-    let merged: MaybePromise<Record | undefined>;
+    let all: MaybePromise<readonly Hint[]> = [];
     for (const target of targets) {
-      merged = andThen(merged, (existing) =>
-        andThen(this.#readOne(target, recordKey), (found) => {
-          if (existing === undefined || found === undefined) return existing ?? found;
-          return mergeRecords(existing, found);
-        }),
+      all = andThen(all, (earlier) =>
+        andThen(this.find(target, recordKey), (hint) => (hint ? [...earlier, hint] : earlier)),
       );
     }
-    return merged;
+    return andThen(all, (hints) => {
+      if (hints.every(({ kind }) => kind === 'partial')) return undefined;
+      const flushTimestamp = this.#flushTimestamp(recordKey);
+      return hints.map(({ record }) => withoutFlushed(record, flushTimestamp)).reduce(mergeRecords);
+    });
+  }
+
+  /** Returns a copy of one hint, including flushed siblings. */
+  find(target: Buffer, recordKey: RecordKey): MaybePromise<Hint | undefined> {
+    const hint = hintRecordKey(target, recordKey);
+    return this.#rows.read(hint, (row) => row && decodeHint(hint.storageKey, ownedCopy(row)));
   }
 
   /** Returns the targets that have a hint for this key, with the kind of each hint. */
@@ -209,6 +215,7 @@ export class HintStore {
     } finally {
       await cursor.close();
     }
+    this.#hasSeenPartial ||= hints.some(({ kind }) => kind === 'partial');
     return hints;
   }
 
@@ -243,38 +250,14 @@ export class HintStore {
     }
   }
 
-  #readOne(target: Buffer, recordKey: RecordKey): MaybePromise<Record | undefined> {
-    return this.#rows.read(hintRecordKey(target, recordKey), (row) => {
-      if (row === undefined) return undefined;
-      const owned = ownedCopy(row);
-      const record = readRecord(owned);
-      return withoutFlushed(record, this.#flushTimestamp(recordKey));
-    });
-  }
-
   #flushTimestamp({ db }: RecordKey): Timestamp {
     return this.#replica.flushed.of(db);
   }
 
-  #current(row: Buffer | undefined, flushTimestamp: Timestamp): CurrentRow {
-    return new CurrentRow(
-      row,
-      flushTimestamp,
-      this.#system.clock.wallMs(),
-      this.#replica.dotSource,
-    );
-  }
-
-  #encodeRow(
-    hint: RecordKey,
-    row: Buffer | undefined,
-    current: CurrentRow,
-    next: HintContents,
-  ): Buffer {
-    const { localActors, nowMs } = current;
+  #encodeRow(hint: RecordKey, row: Buffer | undefined, next: HintContents): Buffer {
     const { record, kind: state } = next;
-    const dueAtMs = row === undefined ? nowMs : hintCreatedAtMs(row);
-    const stored = { state, dueAtMs, localActors, record };
+    const dueAtMs = row === undefined ? this.#system.clock.wallMs() : hintCreatedAtMs(row);
+    const stored = { state, dueAtMs, localActors: noActors, record };
     return encodeRecordRow(hint.storageKey, stored, this.#system.hashes.crc32);
   }
 
@@ -300,10 +283,17 @@ function decodeHint(key: Buffer, row: Buffer): Hint {
     recordKey: parseRecordKey(parseHintKey(key).dataKey),
     record: readRecord(row),
     row,
+    kind: kindOf(row),
   };
 }
 
 function kindOf(row: Buffer): HintKind {
   const { state } = readRecordStatus(row);
-  return state === 'load-bearing' ? state : 'courtesy';
+  return state === 'load-bearing' || state === 'partial' ? state : 'courtesy';
+}
+
+function mergeKinds(a: HintKind, b: HintKind, { isElement }: RecordKey): HintKind {
+  if (a === b) return a;
+  // Reads never use the hints of elements, but handoff must still recognize the partial ones.
+  return isElement && (a === 'partial' || b === 'partial') ? 'partial' : 'load-bearing';
 }

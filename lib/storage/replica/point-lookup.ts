@@ -81,6 +81,6 @@ export function canSkipLoadWithQuorum(
     const isCurrent =
       record === undefined ||
       (compareVersions(record.vv, meta.vv) === 'equal' && haveSameWinner(record, meta.record));
-    return isCurrent && canSkipLoad[mode](meta);
+    return isCurrent && !meta.isProvisional && canSkipLoad[mode](meta);
   };
 }

@@ -26,8 +26,6 @@ export interface StagedRow {
 }
 
 export interface RecordStore {
-  /** If the records are hints, the member on whose behalf they are stored. */
-  readonly hintTarget?: number | undefined;
   /** Returns a record, or undefined if it must be loaded first. */
   open(
     recordKey: RecordKey,

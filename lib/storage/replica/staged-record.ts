@@ -17,8 +17,9 @@ import { holdsCollection, visibleSibling, winningSibling } from '../../model/cau
 import { type LocalActors, noActors } from '../records/actor-allocator.ts';
 import type { CurrentRecord } from '../records/current-record.ts';
 import { storedCollectionKind } from '../records/meta-row.ts';
+import { hasProvisional } from '../records/provisional-mark.ts';
 import type { RecordKey } from '../records/record-key.ts';
-import { recordStart } from '../records/stored-record.ts';
+import { isProvisionalRow, recordStart } from '../records/stored-record.ts';
 import { Collection } from './collections/collection.ts';
 
 /** A stored record that can allocate dots for its key. Implemented by `CurrentRow`. */
@@ -130,6 +131,13 @@ export class StagedRecord implements CurrentRecord {
     if (this.#matchesStored() && (row === undefined || storedCollectionKind(row) === 0))
       return false;
     return holdsCollection(this.record);
+  }
+
+  /** True if sloppy writes have left the collection's type or expiry unresolved. */
+  get isProvisional(): boolean {
+    const { row } = this;
+    if (this.#matchesStored() && (row === undefined || !isProvisionalRow(row))) return false;
+    return hasProvisional(this.record);
   }
 
   /** True if the record has neither staged changes nor data merged from other replicas. */

@@ -6,6 +6,7 @@
  * A single node purges dead records immediately, since no replica can resurrect them. With several
  * owners, purging requires their agreement (replication/antientropy/reaper.ts).
  */
+
 import { StoreError } from '../../base/errors.ts';
 import { noop } from '../../base/maybe-promise.ts';
 import type { System, Timer } from '../../base/runtime/interfaces.ts';
@@ -63,6 +64,8 @@ export class Sweeper {
    * elements, or a collection with none.
    */
   onInconsistent: (meta: RecordKey) => void = noop;
+  /** Called repeatedly for a collection with provisional metadata, until it is resolved. */
+  onProvisional: (meta: RecordKey) => void = noop;
   /** Number of keys expired since startup or CONFIG RESETSTAT. */
   expiredKeys = 0;
   /** Number of dead records purged in single-node mode since startup. */
@@ -259,6 +262,10 @@ export class Sweeper {
     // time.
     const mustKeep = isSingleNode && hasElements && !isDeadState(stored.state);
     if (isFlushed) return mustKeep ? 'keep' : 'delete';
+    if (stored.state === 'provisional') {
+      this.onProvisional(recordKey);
+      return 'keep';
+    }
     const { state, dueAtMs } = computeRecordStatus(stored.record, this.#system.clock.wallMs());
     if (state === 'expired' && stored.state !== 'expired') this.#expired(recordKey);
     if (isDeadState(state) && isSingleNode && !mustKeep) {

@@ -2,6 +2,7 @@
  * Extracts the value that GET returns from a committed row: the winning sibling, if it is live.
  * Other siblings are not decoded.
  */
+
 import { maxBorrowedBytes, pooledCopy, view } from '../../base/bytes.ts';
 import type { Clock } from '../../base/runtime/interfaces.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
@@ -9,7 +10,9 @@ import { siblingKind } from '../../model/causal/record.ts';
 import { newWinnerView, peekWinner, type WinnerView } from '../../model/causal/record-codec.ts';
 import { isExpired } from '../../model/causal/visibility.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
-import { maxTimestampInRow, recordStart } from '../records/stored-record.ts';
+import { LazyRecord } from '../records/current-record.ts';
+import { visibleOnceResolved } from '../records/provisional-metadata.ts';
+import { isProvisionalRow, maxTimestampInRow, recordStart } from '../records/stored-record.ts';
 
 /**
  * Orders the replicas' versions of a key during a scan. The highest-ranked version determines
@@ -53,6 +56,10 @@ export class VisibleValueReader {
     borrows = false,
     clock = this.#clock,
   ): VisibleValue | undefined {
+    if (row.length > 0 && isProvisionalRow(row)) {
+      const record = new LazyRecord(row, this.#flushTimestampOf(db)).copy();
+      return visibleOnceResolved(record, clock.wallMs());
+    }
     const winner = row.length === 0 ? undefined : this.#peek(db, row, clock);
     if (winner === undefined) return undefined;
     if (winner.siblings > 1) this.readsWithSiblings += 1;

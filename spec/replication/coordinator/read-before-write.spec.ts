@@ -19,6 +19,7 @@ function countFor(state: RingState): number {
   const deps = {
     damage: { isPossibleAmong: (members: number[]) => members.includes(state.damaged ?? -1) },
     lastMessages: { hasRecentDisconnect },
+    sloppyWrites: { areUndelivered: false },
     ring: {
       self: 0,
       status: (member: number) => (member === state.suspect ? 'suspect' : 'up'),

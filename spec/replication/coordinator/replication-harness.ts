@@ -32,6 +32,7 @@ import { DamageTracker } from '../../../lib/replication/coordinator/common/damag
 import type { OperationSettings } from '../../../lib/replication/coordinator/common/deps.ts';
 import { ExpiryBarrier } from '../../../lib/replication/coordinator/common/expiry-barrier.ts';
 import { OperationCounts } from '../../../lib/replication/coordinator/common/operation-counts.ts';
+import { SloppyWriteTracker } from '../../../lib/replication/coordinator/common/sloppy-write-tracker.ts';
 import { Throttle } from '../../../lib/replication/coordinator/common/throttle.ts';
 import { TimeoutQueue } from '../../../lib/replication/coordinator/common/timeout-queue.ts';
 import { UnreplicatedTransactions } from '../../../lib/replication/coordinator/common/unreplicated-transactions.ts';
@@ -233,9 +234,15 @@ export class ReplicationTestNode {
     const longWaits = new WaitTracker(system.clock);
     const settings: OperationSettings = {
       timeoutMs: 500,
-      strict: false,
       limits: { maxStringBytes: 1e6, siblingLimit: 100 },
-      quorum: () => ({ n: harness.n, r: harness.w, w: harness.w, configuredW: harness.w }),
+      quorum: () => ({
+        n: harness.n,
+        r: harness.w,
+        w: harness.w,
+        configuredW: harness.w,
+        strict: false,
+        sloppyIncrements: false,
+      }),
     };
     this.deps = {
       system,
@@ -244,6 +251,7 @@ export class ReplicationTestNode {
       ring: view,
       replica: replicaHarness.replica,
       hints: replicaHarness.hints,
+      sloppyWrites: new SloppyWriteTracker(replicaHarness.hints, view),
       scanner: replicaHarness.scanner,
       trees: replicaHarness.trees,
       locator: new KeyLocator(ringKey),

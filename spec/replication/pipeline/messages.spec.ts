@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
 import { encodeRecord } from '../../../lib/model/causal/record-codec.ts';
+import { quorumPolicy } from '../../../lib/replication/coordinator/common/quorum-policy.ts';
 import { decodeCommits, encodeCommit } from '../../../lib/replication/pipeline/commit-messages.ts';
 import type { ForwardedKeyWrite } from '../../../lib/replication/pipeline/forward-messages.ts';
 import {
@@ -45,8 +46,16 @@ describe('forward messages', () => {
     })),
   );
   const anyTraits = fc
-    .record({ overwrites: fc.boolean(), declaresAllKeys: fc.boolean(), editsString: fc.boolean() })
+    .record({
+      overwrites: fc.boolean(),
+      declaresAllKeys: fc.boolean(),
+      editsString: fc.boolean(),
+      skipsLease: fc.boolean(),
+    })
     .map((traits) => (Object.values(traits).includes(true) ? traits : undefined));
+  const anyPolicy = fc
+    .tuple(optional(fc.boolean()), fc.constantFrom('nowhere', 'owner', 'anywhere'))
+    .map(([strict, scope]) => quorumPolicy(strict, scope));
   const anyRequest = fc.oneof(
     fc.record({
       recordKey: anyKey,
@@ -54,11 +63,12 @@ describe('forward messages', () => {
       flushTimestamp: anyTimestamp,
       write: anyWrite,
       timeoutMs: fc.nat(),
+      policy: anyPolicy,
       w: fc.nat(7),
       r: fc.nat(7),
       skipsLease: fc.boolean(),
     }),
-    fc.record({ commands: anyBytes, timeoutMs: fc.nat(), traits: anyTraits }),
+    fc.record({ commands: anyBytes, timeoutMs: fc.nat(), policy: anyPolicy, traits: anyTraits }),
   );
 
   it('round-trip any mix of key writes and commands', () => {

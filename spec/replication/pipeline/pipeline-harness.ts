@@ -9,6 +9,7 @@ import type { Record } from '../../../lib/model/causal/record.ts';
 import { winningSibling } from '../../../lib/model/causal/visibility.ts';
 import type { Update } from '../../../lib/model/strings/update.ts';
 import type { UpdateResult } from '../../../lib/replication/coordinator/common/coordinator.ts';
+import { defaultPolicy } from '../../../lib/replication/coordinator/common/quorum-policy.ts';
 import type {
   ForwardedKeyRequest,
   ForwardedRequest,
@@ -101,6 +102,7 @@ export async function executeOn(
   const request: ForwardedKeyRequest = {
     recordKey,
     layout: ring.oldest,
+    policy: defaultPolicy,
     flushTimestamp: 0,
     write: { op: 'update', update, options: undefined },
     timeoutMs: settings().timeoutMs,

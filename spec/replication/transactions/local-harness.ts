@@ -63,6 +63,7 @@ export class LocalTransactionHarness {
     const locks = new LockTable();
     const isSingleNode = (): boolean => this.isSingleNode;
     const reader = new SingleNodeReader(replica, scanner, counts, {
+      quorum: () => ({ n: 1, r: 1, w: 1, configuredW: 1, strict: false, sloppyIncrements: false }),
       nodeName: () => 'n1',
       layout: () => 1,
       partitions: 1024,

@@ -7,7 +7,7 @@ import { elementRecordKey } from '../../../lib/storage/records/record-key.ts';
 import type { HintKind } from '../../../lib/storage/records/record-state.ts';
 import { captureError } from '../../contract/storage-contract.ts';
 import { smallRecord } from '../../model/causal/arbitraries.ts';
-import { nodeId, ReplicaHarness, recordKeyOf, setMutation } from './replica-harness.ts';
+import { nodeId, ReplicaHarness, recordKeyOf } from './replica-harness.ts';
 
 const a = nodeId(1);
 const names = ['x', 'y', 'z'];
@@ -124,7 +124,7 @@ describe('corrupt hints', () => {
   it('keeps a new hint that overwrites a corrupt one', async () => {
     const changes: readonly ((harness: ReplicaHarness) => PromiseLike<Record> | Record)[] = [
       (harness) => harness.hints.put(a, recordKeyOf('y'), other, 'courtesy'),
-      (harness) => harness.hints.coordinate(a, recordKeyOf('y'), setMutation('1')),
+      (harness) => harness.hints.put(a, recordKeyOf('y'), other, 'load-bearing'),
     ];
     for (const [index, change] of changes.entries()) {
       for (let seed = 0; seed < 10; seed += 1) {

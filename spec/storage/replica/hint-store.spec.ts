@@ -148,22 +148,21 @@ describe('HintStore', () => {
   it('rejects new hints at the quota but accepts an update that shrinks a hint', async () => {
     const harness = await ReplicaHarness.started(7);
     const value = setMutation('x'.repeat(100));
-    const held = await harness.run(harness.hints.coordinate(a, recordKey, value));
+    const held = await harness.run(harness.replica.mutate(recordKey, value));
+    await harness.run(harness.hints.put(a, recordKey, held, 'load-bearing'));
     harness.quotaBytes = harness.hints.bytes;
     const { hintCounters } = harness;
     const attempts = [
       () => harness.hints.put(b, recordKey, held, 'load-bearing'),
       () => harness.hints.put(a, recordKeyOf('other'), held, 'courtesy'),
-      () => harness.hints.coordinate(a, recordKeyOf('other'), value),
+      () => harness.hints.admitFallbackWrite(1),
     ];
     for (const attempt of attempts) {
       const failure = await captureError(harness.run((async () => attempt())()));
       expect(String(failure)).to.equal('RedisError: ERR hint quota reached');
     }
     expect(harness.hintCounters).to.deep.equal(hintCounters);
-    const shorter = await harness.run(harness.replica.merge(recordKey, held));
     const newer = await harness.run(harness.replica.mutate(recordKey, setMutation('x')));
-    expect(newer.vv.length).to.equal(shorter.vv.length + 1);
     expect(await harness.run(harness.hints.put(a, recordKey, newer, 'courtesy'))).to.deep.equal(
       newer,
     );
@@ -226,47 +225,30 @@ describe('HintStore', () => {
     await harness.end();
   });
 
-  it('uses a new actor for fallback writes after the hint has been handed off', async () => {
+  it('reads partial hints only together with a hint of the whole value', async () => {
     const harness = await ReplicaHarness.started(10);
-    const first = await harness.run(harness.hints.coordinate(a, recordKey, setMutation('1')));
-    const second = await harness.run(harness.hints.coordinate(a, recordKey, setMutation('2')));
-    expect(second.vv.map(({ actor }) => actor)).to.deep.equal(first.vv.map(({ actor }) => actor));
-    expect(await harness.run(harness.hints.list(recordKey, [a]))).to.deep.equal([
-      [a, 'load-bearing'],
-    ]);
-    const [hint] = await harness.run(harness.hints.page(a, undefined, 1));
-    expect(
-      await harness.run(harness.hints.removeIfUnchanged(a, recordKey, hint?.row ?? a)),
-    ).to.equal(true);
-    const third = await harness.run(harness.hints.coordinate(a, recordKey, setMutation('3')));
-    expect(third.vv).to.have.length(1);
-    expect(third.vv[0]?.actor).to.not.equal(second.vv[0]?.actor);
-    const forOther = await harness.run(harness.hints.coordinate(b, recordKey, setMutation('4')));
-    expect(forOther.vv[0]?.actor).to.not.equal(third.vv[0]?.actor);
-    await harness.end();
-  });
-
-  it('reuses the actor of a hint after a merge but not after a crash', async () => {
-    const harness = await ReplicaHarness.started(11);
-    const own = await harness.run(harness.hints.coordinate(a, recordKey, setMutation('1')));
-    const peers = await harness.run(harness.replica.mutate(recordKey, setMutation('2')));
-    await harness.run(harness.hints.put(a, recordKey, peers, 'courtesy'));
-    const next = await harness.run(harness.hints.coordinate(a, recordKey, setMutation('3')));
-    expect(next.vv).to.have.length(2);
-    expect(next.siblings[0]?.dot.actor).to.equal(own.vv[0]?.actor);
-    await harness.crash();
-    const later = await harness.run(harness.hints.coordinate(a, recordKey, setMutation('4')));
-    expect(later.vv).to.have.length(3);
+    const whole = await harness.run(harness.replica.mutate(recordKey, setMutation('1')));
+    const partial = await harness.run(harness.replica.mutate(recordKey, setMutation('2')));
+    await harness.run(harness.hints.put(a, recordKey, partial, 'partial'));
+    expect(harness.hints.mayHoldPartial).to.equal(true);
+    expect(harness.hints.loadBearing).to.equal(1);
+    expect(await harness.run(harness.hints.read([a, b], recordKey))).to.equal(undefined);
+    await harness.run(harness.hints.put(b, recordKey, whole, 'courtesy'));
+    expect(await harness.run(harness.hints.read([a, b], recordKey))).to.deep.equal(partial);
+    await harness.run(harness.hints.removeAll(a));
+    expect(harness.hints.mayHoldPartial).to.equal(false);
     await harness.end();
   });
 
   it('rolls back hints and their counters when the commit fails', async () => {
     const harness = await ReplicaHarness.started(12);
-    const first = await harness.run(harness.hints.coordinate(a, recordKey, setMutation('1')));
+    const first = await harness.run(harness.replica.mutate(recordKey, setMutation('1')));
+    const second = await harness.run(harness.replica.mutate(recordKey, setMutation('2')));
+    await harness.run(harness.hints.put(a, recordKey, first, 'load-bearing'));
     const { hintCounters } = harness;
     harness.disk.failBatches = 1;
     harness.disk.failedBatches = 'lose';
-    const failed = harness.hints.coordinate(a, recordKey, setMutation('2'));
+    const failed = harness.hints.put(a, recordKey, second, 'load-bearing');
     const stored = harness.hints.put(b, recordKey, first, 'load-bearing');
     for (const work of [failed, stored]) {
       expect(await captureError(harness.run(work))).to.be.instanceOf(StoreError);
@@ -274,8 +256,6 @@ describe('HintStore', () => {
     await harness.awaitFenceLifted();
     expect(harness.hintCounters).to.deep.equal(hintCounters);
     expect(await harness.run(harness.hints.read([a, b], recordKey))).to.deep.equal(first);
-    const next = await harness.run(harness.hints.coordinate(a, recordKey, setMutation('3')));
-    expect(next.vv, 'a new actor').to.have.length(2);
     harness.quotaBytes = harness.hints.bytes + 1000;
     await harness.run(harness.hints.put(b, recordKey, first, 'load-bearing'));
     await harness.end();

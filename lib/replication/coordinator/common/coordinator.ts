@@ -13,10 +13,14 @@ import type { Record } from '../../../model/causal/record.ts';
 import type { VersionVector } from '../../../model/causal/version-vector.ts';
 import type { Update, VisibleValue } from '../../../model/strings/update.ts';
 import type { Element } from '../../../storage/engine/element-keys.ts';
+import type { HintKind } from '../../../storage/records/record-state.ts';
+import type { Quorum, QuorumPolicy } from './quorum-policy.ts';
 
 export interface ReadOptions {
   /** The read quorum. Defaults to the node's R. */
-  readonly r?: number;
+  readonly r?: number | undefined;
+  /** Overrides `quorum-strict`. */
+  readonly strict?: boolean | undefined;
   /** Read only the local replica. */
   readonly local?: boolean;
   /**
@@ -25,11 +29,12 @@ export interface ReadOptions {
   readonly borrows?: boolean;
 }
 
-export type PlainReadOptions = Pick<ReadOptions, 'r' | 'borrows'>;
+export type PlainReadOptions = Pick<ReadOptions, 'r' | 'strict' | 'borrows'>;
 
 export interface WriteOptions {
   /** The write quorum. Defaults to the node's W. */
-  readonly w?: number;
+  readonly w?: number | undefined;
+  readonly policy?: QuorumPolicy;
   /**
    * The causal context of the write (TRACK). By default, a write supersedes everything that the
    * coordinator holds.
@@ -65,7 +70,8 @@ export interface PutRequest {
   /** Undefined for a delete, which removes exactly the siblings that the context covers. */
   readonly value: Buffer | undefined;
   readonly expireAtMs: number;
-  readonly w?: number;
+  readonly w?: number | undefined;
+  readonly policy?: QuorumPolicy;
 }
 
 /**
@@ -95,7 +101,7 @@ export interface KeyExplanation {
   readonly hints: readonly {
     readonly holder: string;
     readonly target: string;
-    readonly kind: 'load-bearing' | 'courtesy';
+    readonly kind: HintKind;
   }[];
 }
 
@@ -169,7 +175,7 @@ export interface Coordinator {
   readonly multiKey?: MultiKeyAccess;
 
   /** Returns N, capped at the number of members, and this node's default R and W for `db`. */
-  quorum(db: number): { readonly n: number; readonly r: number; readonly w: number };
+  quorum(db: number): Quorum;
 
   /** Returns the value that GET would return. */
   read(db: number, key: Buffer, options?: PlainReadOptions): MaybePromise<VisibleValue | undefined>;

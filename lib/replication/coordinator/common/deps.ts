@@ -6,24 +6,12 @@ import type { Leadership } from '../../../cluster/leadership/leadership.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import type { MemberTerms } from '../../../cluster/leadership/terms.ts';
 import type { Transport } from '../../../cluster/transport/transport.ts';
+import type { Quorum } from './quorum-policy.ts';
 import type { UpdateLimits } from './update-core.ts';
-
-export interface Quorum {
-  readonly n: number;
-  readonly r: number;
-  readonly w: number;
-  /**
-   * The configured W, not capped at N. A write needs this many copies if the ring grows while it is
-   * in flight.
-   */
-  readonly configuredW: number;
-}
 
 export interface OperationSettings {
   /** `request-timeout-ms`, measured from the arrival of a request to its reply. */
   readonly timeoutMs: number;
-  /** `quorum-strict`: hints do not count toward a quorum. */
-  readonly strict: boolean;
   readonly limits: UpdateLimits;
   quorum(db: number): Quorum;
 }

@@ -14,6 +14,9 @@ export class OperationCounts {
   writesUncertain = 0;
   /** Writes that reached W only by counting a hint. */
   writesSloppy = 0;
+  /** Commands and transactions that this node executed without a read quorum, by its role. */
+  writesSloppyOwner = 0;
+  writesSloppyFallback = 0;
   /** Operations forwarded to another coordinator. */
   forwards = 0;
   /**
@@ -47,6 +50,11 @@ export class OperationCounts {
     else this.writeFailures += 1;
   }
 
+  countSloppy(isFallback: boolean): void {
+    if (isFallback) this.writesSloppyFallback += 1;
+    else this.writesSloppyOwner += 1;
+  }
+
   reset(): void {
     this.reads = 0;
     this.writes = 0;
@@ -54,6 +62,8 @@ export class OperationCounts {
     this.writeFailures = 0;
     this.writesUncertain = 0;
     this.writesSloppy = 0;
+    this.writesSloppyOwner = 0;
+    this.writesSloppyFallback = 0;
     this.forwards = 0;
     this.secondRounds = 0;
     this.elementsReturned = 0;

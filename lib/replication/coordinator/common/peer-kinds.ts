@@ -28,4 +28,6 @@ export const coordinatorKinds = {
   elements: 26,
   /** Requests the receiver's Merkle hashes for a set of slots. */
   slotHashes: 40,
+  /** Like `hint`, for a record of a sloppy write, which must not count toward R. */
+  partialHint: 41,
 } as const;

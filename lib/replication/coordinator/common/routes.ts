@@ -9,7 +9,6 @@
 
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
-import type { OperationSettings } from './deps.ts';
 
 /**
  * Returns the candidate coordinators of a read-modify-write, best first. Only owners qualify, since
@@ -26,17 +25,10 @@ export function ownerRoutes(
     : [...acting, ...owners.filter((owner) => !acting.includes(owner))];
 }
 
-/**
- * Returns the candidate coordinators of a write that needs no read. With a sloppy quorum, fallbacks
- * follow the owners.
- */
-export function sloppyRoutes(
-  deps: { readonly ring: RingView; readonly settings: () => OperationSettings },
-  recordKey: RecordKey,
+/** Returns the fallbacks that may execute a write in place of the owners, best first. */
+export function fallbackRoutes(
+  { ring }: { readonly ring: RingView },
+  { slot }: Pick<RecordKey, 'slot'>,
 ): readonly number[] {
-  const { ring, settings } = deps;
-  const owners = ownerRoutes(deps, recordKey);
-  if (settings().strict) return owners;
-  const fallbacks = ring.fallbacksOf(recordKey.slot).filter((member) => ring.acceptsWrites(member));
-  return [...owners, ...fallbacks];
+  return ring.fallbacksOf(slot).filter((member) => ring.acceptsWrites(member));
 }

@@ -118,7 +118,7 @@ export class AtomicReads {
     let bytes = 0;
     const read = (recordKey: RecordKey): MaybePromise<void> => {
       if (bytes > maxReadBytes) return undefined;
-      return andThen(this.#reads.readRecord(recordKey, r), (record) => {
+      return andThen(this.#reads.readRecord(recordKey, r, true), (record) => {
         bytes += recordBytes(record);
         onRecord(recordKey, record);
       });

@@ -14,12 +14,9 @@ import { emptyBytes } from '../../../base/bytes.ts';
 import { Deferred, isPromise, type MaybePromise } from '../../../base/maybe-promise.ts';
 import { emptyRecord, mergeRecords, type Record } from '../../../model/causal/record.ts';
 import { decodeRecord } from '../../../model/causal/record-codec.ts';
-import {
-  haveSameWinner,
-  visibleSibling,
-  withoutFlushed,
-} from '../../../model/causal/visibility.ts';
+import { haveSameWinner, withoutFlushed } from '../../../model/causal/visibility.ts';
 import type { VisibleValue } from '../../../model/strings/update.ts';
+import { visibleOnceResolved } from '../../../storage/records/provisional-metadata.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
 import type { ExpiryBarrier } from '../common/expiry-barrier.ts';
@@ -99,29 +96,40 @@ export class DigestReads {
   }
 
   /** Reads the value for GET from R nodes. Fails with `-CLUSTERDOWN`. */
-  read(recordKey: RecordKey, r: number): MaybePromise<VisibleValue | undefined> {
-    return this.#read(recordKey, r, this.#valueMapper);
+  read(recordKey: RecordKey, r: number, strict?: boolean): MaybePromise<VisibleValue | undefined> {
+    return this.#read(recordKey, r, this.#valueMapper, strict);
   }
 
   /**
    * Returns the merged record without flushed siblings, or fails with `-CLUSTERDOWN`. `source` is a
    * member that must be queried because it has executed writes that may not be replicated yet.
    */
-  readRecord(recordKey: RecordKey, r: number, source?: number): MaybePromise<Record> {
-    return this.#read(recordKey, r, this.#recordMapper, source);
+  readRecord(
+    recordKey: RecordKey,
+    r: number,
+    strict?: boolean,
+    source?: number,
+  ): MaybePromise<Record> {
+    return this.#read(recordKey, r, this.#recordMapper, strict, source);
   }
 
   /**
    * Reads the record for a write, without waiting for lagging replicas. Fails with `-CLUSTERDOWN`.
    */
-  readForWrite(recordKey: RecordKey, r: number, source?: number): MaybePromise<QuorumRecord> {
-    return this.#read(recordKey, r, this.#writeMapper, source);
+  readForWrite(
+    recordKey: RecordKey,
+    r: number,
+    strict?: boolean,
+    source?: number,
+  ): MaybePromise<QuorumRecord> {
+    return this.#read(recordKey, r, this.#writeMapper, strict, source);
   }
 
   #read<T>(
     recordKey: RecordKey,
     minR: number,
     mapper: ResultMapper<T>,
+    strict: boolean | undefined,
     source?: number,
   ): MaybePromise<T> {
     const { ring, replica } = this.#deps;
@@ -130,7 +138,7 @@ export class DigestReads {
     const row = isOwner ? replica.peek(recordKey) : undefined;
     const queried = isOwner ? [ring.self] : [];
     if (source !== undefined && source !== ring.self) queried.push(source);
-    const query = { recordKey, r: Math.max(minR, queried.length), mapper, source };
+    const query = { recordKey, r: Math.max(minR, queried.length), mapper, source, strict };
     const { r } = query;
     if (isOwner && row === undefined) return readQuorum(this.#deps, query);
     while (queried.length < r) {
@@ -150,6 +158,7 @@ interface ReadQuery<T> {
   readonly r: number;
   readonly mapper: ResultMapper<T>;
   readonly source: number | undefined;
+  readonly strict: boolean | undefined;
 }
 
 /** An encoded record returned by another owner. */
@@ -267,10 +276,10 @@ class DigestRead<T> implements BatchedRequest {
 
 function readQuorum<T>(
   deps: QuorumReadDeps,
-  { recordKey, r, mapper, source }: ReadQuery<T>,
+  { recordKey, r, mapper, source, strict }: ReadQuery<T>,
   startedAtMs?: number,
 ): Deferred<T> {
-  return new QuorumRead(deps, recordKey, r, { startedAtMs, source })
+  return new QuorumRead(deps, recordKey, r, { startedAtMs, source, strict })
     .start()
     .then((record) => mapper.finalize(mapper.fromMerged(record, true)));
 }
@@ -280,7 +289,7 @@ export function visibleBySlowestClock(
   record: Record,
 ): VisibleValue | undefined {
   countSiblings(deps, record);
-  return visibleSibling(record, deps.expiries.slowestClock.wallMs());
+  return visibleOnceResolved(record, deps.expiries.slowestClock.wallMs());
 }
 
 export function countSiblings(

@@ -9,6 +9,7 @@
  * Stale owners are updated after the reply (read repair). Fallbacks are not, because they only hold
  * hints.
  */
+
 import { emptyBytes } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
 import {
@@ -31,6 +32,7 @@ import { headerForRead, headerForWrite } from '../common/message-header.ts';
 import type { OperationCounts } from '../common/operation-counts.ts';
 import { coordinatorKinds } from '../common/peer-kinds.ts';
 import { tooFewReplicasError } from '../common/quorum-errors.ts';
+import { isStrict } from '../common/quorum-policy.ts';
 import {
   overlappingR,
   ReadQuorumTracker,
@@ -68,6 +70,8 @@ export interface QuorumReadOptions {
   readonly startedAtMs?: number | undefined;
   /** A member whose response is always awaited, unless it fails or is down. */
   readonly source?: number | undefined;
+  /** Overrides `quorum-strict`. */
+  readonly strict?: boolean | undefined;
 }
 
 export class QuorumRead implements TimeoutListener {
@@ -104,7 +108,7 @@ export class QuorumRead implements TimeoutListener {
     r: number,
     options: QuorumReadOptions = {},
   ) {
-    const { ring, settings } = deps;
+    const { ring } = deps;
     this.#deps = deps;
     this.#recordKey = recordKey;
     this.#tracker = new ReadQuorumTracker(r, (record) => recordDigest(record, deps.mac));
@@ -113,7 +117,9 @@ export class QuorumRead implements TimeoutListener {
     this.#source = source !== undefined && ring.isDown(source) ? undefined : source;
     this.#owners = ring.ownersOf(recordKey.slot);
     this.#version = ring.readLayout.version;
-    this.#fallbacks = settings().strict ? noMembers : ring.fallbacksOf(recordKey.slot);
+    this.#fallbacks = isStrict(deps, options, recordKey.db)
+      ? noMembers
+      : ring.fallbacksOf(recordKey.slot);
   }
 
   start(): Deferred<Record> {
@@ -366,7 +372,7 @@ export class QuorumRead implements TimeoutListener {
     this.#cancelTimers();
     const { needed } = this.#tracker;
     if (this.#deps.ring.readLayout.version !== this.#version) {
-      const retryOptions = { source: this.#source };
+      const retryOptions = { source: this.#source, strict: this.#fallbacks === noMembers };
       this.outcome.resolveWith(() =>
         new QuorumRead(this.#deps, this.#recordKey, needed, retryOptions).start(),
       );

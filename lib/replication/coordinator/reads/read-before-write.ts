@@ -15,12 +15,14 @@ import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
 import type { DamageTracker } from '../common/damage-tracker.ts';
 import type { TermsView } from '../common/deps.ts';
+import type { SloppyWriteTracker } from '../common/sloppy-write-tracker.ts';
 
 /** An owner that has coordinated for this long is not part of a ring-wide restart in progress. */
 const establishedMs = 1000;
 
 interface ReadBeforeWriteDeps {
   readonly damage: DamageTracker;
+  readonly sloppyWrites: SloppyWriteTracker;
   readonly lastMessages: Pick<FailedPeerDrain, 'hasRecentDisconnect' | 'allDrained'>;
   readonly ring: RingView;
   readonly terms: TermsView;
@@ -50,12 +52,13 @@ export function readBeforeWrite<T>(
 
 /** Suspect owners are left out, because they would block every write until they are marked down. */
 export function countOwnersToRead(
-  { damage, lastMessages, ring, terms }: ReadBeforeWriteDeps,
+  { damage, lastMessages, ring, sloppyWrites, terms }: ReadBeforeWriteDeps,
   owners: readonly number[],
   preferredR: number,
 ): number {
   let up = 0;
   for (const owner of owners) if (ring.status(owner) === 'up') up += 1;
+  if (sloppyWrites.areUndelivered) return up;
   const isStable = !terms.hasRecentStart && !lastMessages.hasRecentDisconnect;
   if (isStable && !damage.isPossibleAmong(owners)) return Math.min(up, preferredR);
   // An owner that is still starting is slow. If the others have been serving without it, they go on

@@ -15,6 +15,7 @@ import type { PeerId, PeerRequest } from '../../../cluster/transport/transport.t
 import type { Record } from '../../../model/causal/record.ts';
 import { decodeRecord } from '../../../model/causal/record-codec.ts';
 import type { Store } from '../../../storage/engine/store.ts';
+import type { HintKind } from '../../../storage/records/record-state.ts';
 import type { HintStore } from '../../../storage/replica/hint-store.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
 import { delayedMergeAccess } from '../common/damage-tracker.ts';
@@ -87,13 +88,13 @@ export class ReplicaWriteService {
     return held;
   }
 
-  hint({ body }: PeerRequest): MaybePromise<Buffer> {
+  hint({ body }: PeerRequest, kind: HintKind): MaybePromise<Buffer> {
     const { hints, replica, ring } = this.#deps;
     const request = decodeHint(body);
     const { target, recordKey, record } = request;
     rejectStaleLayout(request, ring.version);
     replica.observeFlush(recordKey.db, request.flushTimestamp);
-    const kept = hints.put(target, recordKey, record, 'load-bearing');
+    const kept = hints.put(target, recordKey, record, kind);
     return andThen(kept, () => emptyBytes);
   }
 }

@@ -1,7 +1,4 @@
-/**
- * A `RecordStore` for one write to a record that has no ordinary row: a hint on a fallback, or a
- * corrupt row that is being replaced.
- */
+/** A `RecordStore` for one write that replaces a corrupt row. */
 
 import { assert } from '../../base/assert.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
@@ -9,37 +6,21 @@ import { Deferred, runWithCallbacks } from '../../base/maybe-promise.ts';
 import type { CommitWaiter } from '../../storage/engine/write-batch.ts';
 import type { CurrentRow } from '../../storage/records/current-record.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
-import type { HintStore } from '../../storage/replica/hint-store.ts';
 import type { RecordStore, StagedRow } from '../../storage/replica/record-store.ts';
 import { notifyWhenSettled } from '../../storage/replica/record-store.ts';
 import type { MutationResult, Replica } from '../../storage/replica/replica.ts';
 import type { OpenStagedRecord, StagedRecord } from '../../storage/replica/staged-record.ts';
 import { createDetachedRecord } from '../../storage/replica/staged-record.ts';
 
-type Mutate = (
-  recordKey: RecordKey,
-  execute: (current: CurrentRow) => MutationResult<undefined>,
-) => MaybePromise<void>;
-
-export class SingleRecordStore implements RecordStore {
-  readonly hintTarget: number | undefined;
+export class CorruptRowStore implements RecordStore {
   readonly #encoder: RecordStore;
-  readonly #mutate: Mutate;
+  readonly #replica: Replica;
   readonly #stored = new Deferred<void>();
   #isWritten = false;
 
-  static forHint(encoder: RecordStore, hints: HintStore, owner: number, id: Buffer): RecordStore {
-    return new SingleRecordStore(encoder, (key, run) => hints.coordinate(id, key, run), owner);
-  }
-
-  static forCorruptRow(encoder: RecordStore, replica: Replica): RecordStore {
-    return new SingleRecordStore(encoder, (key, run) => replica.mutate(key, run, 'overwrite'));
-  }
-
-  private constructor(encoder: RecordStore, mutate: Mutate, hintTarget?: number) {
+  constructor(encoder: RecordStore, replica: Replica) {
     this.#encoder = encoder;
-    this.#mutate = mutate;
-    this.hintTarget = hintTarget;
+    this.#replica = replica;
   }
 
   open(): undefined {
@@ -51,16 +32,16 @@ export class SingleRecordStore implements RecordStore {
     _nowMs: number,
     body: (open: OpenStagedRecord) => T,
   ): MaybePromise<T> {
-    assert(recordKey !== undefined, 'a single-record store needs a key');
+    assert(recordKey !== undefined, 'a write to a corrupt row needs a key');
     const executed = new Deferred<T>();
     const execute = (current: CurrentRow): MutationResult<undefined> => {
       const staged = createDetachedRecord(recordKey, current);
-      staged.isCorrupt = this.hintTarget === undefined;
+      staged.isCorrupt = true;
       executed.resolve(body(() => staged));
       return this.#isWritten ? { record: staged.record, result: undefined } : { result: undefined };
     };
     runWithCallbacks(
-      () => this.#mutate(recordKey, execute),
+      () => this.#replica.mutate(recordKey, execute, 'overwrite'),
       () => this.#isWritten && this.#stored.resolve(),
       (error) => (executed.pending ? executed : this.#stored).reject(error),
     );

@@ -1,0 +1,46 @@
+/**
+ * Marks a collection's metadata as written without a read quorum. Its type and expiry may then
+ * contradict those on the other owners (provisional-metadata.ts).
+ *
+ *   value of a metadata record = kind u8 | dot of each snapshot | mark, if provisional
+ *   mark                       = u8 version 1 | u8 isInherited | expirySince (7)
+ *
+ * The mark is shorter than a dot, so the length of the value shows whether it is present.
+ */
+
+import { ByteReader } from '../../base/byte-reader.ts';
+import { ByteWriter } from '../../base/byte-writer.ts';
+import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
+import { type Record, type Sibling, siblingKind } from '../../model/causal/record.ts';
+import { dotBytes } from '../../model/causal/record-codec.ts';
+
+export interface ProvisionalMark {
+  /** True if the collection existed before the sloppy writes, which therefore knew its type. */
+  readonly isInherited: boolean;
+  /** The timestamp of the first sloppy write that changed the expiry, or 0 if none did. */
+  readonly expirySince: Timestamp;
+}
+
+const version = 1;
+const markBytes = 9;
+
+export function isProvisional({ kind, bytes }: Sibling): boolean {
+  return kind === siblingKind.collection && bytes.length % dotBytes === 1 + markBytes;
+}
+
+export function hasProvisional({ siblings }: Record): boolean {
+  return siblings.some(isProvisional);
+}
+
+/** `value` must not have a mark yet. */
+export function withMark(value: Buffer, { isInherited, expirySince }: ProvisionalMark): Buffer {
+  const writer = new ByteWriter(value.length + markBytes).bytes(value);
+  return writer.byte(version).byte(Number(isInherited)).timestamp(expirySince).finish();
+}
+
+export function readMark(sibling: Sibling): ProvisionalMark | undefined {
+  if (!isProvisional(sibling)) return undefined;
+  const reader = new ByteReader('a provisional mark', sibling.bytes.subarray(-markBytes));
+  if (reader.byte() !== version) throw reader.error('has an unknown version');
+  return { isInherited: reader.byte() !== 0, expirySince: reader.timestamp() };
+}

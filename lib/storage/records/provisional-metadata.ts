@@ -1,0 +1,176 @@
+/**
+ * Pure functions that give a collection the right type and expiry after sloppy writes (rule:
+ * provisional metadata).
+ *
+ * A node without a read quorum cannot tell whether a key exists or when it expires. It therefore
+ * marks the metadata that it writes. The first transaction with a quorum then replays the expiry
+ * changes of all siblings in timestamp order.
+ */
+
+import { type Timestamp, timestampFromMs } from '../../model/causal/hybrid-clock.ts';
+import {
+  putSibling,
+  type Record,
+  replaceSibling,
+  type Sibling,
+  siblingKind,
+} from '../../model/causal/record.ts';
+import {
+  emptyVersionVector,
+  joinVectors,
+  type VersionVector,
+} from '../../model/causal/version-vector.ts';
+import {
+  isExpired,
+  visibleSibling,
+  winningSibling,
+  withoutCollections,
+} from '../../model/causal/visibility.ts';
+import { activeSnapshots, encodeCollectionMeta } from './base-snapshots.ts';
+import type { CurrentRecord } from './current-record.ts';
+import { hasProvisional, isProvisional, readMark, withMark } from './provisional-mark.ts';
+
+/**
+ * Returns the record with its collection marked, or undefined if it shows no collection. `before`
+ * is the record on which the transaction started. Call this after the element writes, so that the
+ * new dot is later than theirs.
+ */
+export function markProvisional(
+  current: CurrentRecord,
+  before: Record,
+  isFallback: boolean,
+): Record | undefined {
+  const { nowMs, record } = current;
+  const shown = visibleSibling(record, nowMs);
+  if (shown?.kind !== siblingKind.collection) return undefined;
+  const old = visibleSibling(before, nowMs);
+  // A fallback that has handed off all elements starts a new generation, although the key lives on.
+  const previous =
+    old?.kind === shown.kind && (isFallback || old.order === shown.order) ? old : undefined;
+  const oldExpiry = previous?.expireAtMs ?? 0;
+  const expireAtMs = shown.expireAtMs || (isFallback ? oldExpiry : 0);
+  const dot = current.issue(record.vv);
+  const mark = (previous && readMark(previous)) ?? {
+    isInherited: previous !== undefined,
+    expirySince: 0,
+  };
+  const bytes = withMark(encodeCollectionMeta(typeOf(shown), activeSnapshots(record)), {
+    isInherited: mark.isInherited,
+    expirySince: mark.expirySince || (expireAtMs === oldExpiry ? 0 : dot.timestamp),
+  });
+  return replaceSibling(record, shown.dot, { ...shown, dot, expireAtMs, bytes });
+}
+
+/** Replaces the provisional siblings of a record that has some. */
+export function resolveProvisional(current: CurrentRecord): Record {
+  const { elements, nowMs, record } = current;
+  const { siblings } = withoutCollections(record);
+  const outcome = replay(record, elements, nowMs);
+  if (outcome === undefined) return { vv: joinVectors(record.vv, elements), siblings };
+  const { type, expireAtMs, isExplicit, expiredUpTo } = outcome;
+  const expired = elements
+    .map(({ actor, timestamp }) => ({ actor, timestamp: Math.min(timestamp, expiredUpTo) }))
+    .filter(({ timestamp }) => timestamp > 0);
+  const vv = joinVectors(record.vv, expired);
+  const dot = current.issue(record.vv);
+  const bytes = encodeCollectionMeta(type, activeSnapshots({ vv, siblings: record.siblings }));
+  // An order that differs from the dot shows a later replay that a client has set the expiry.
+  const order = isExplicit ? outcome.order : dot.timestamp;
+  return putSibling({ vv, siblings }, emptyVersionVector, {
+    dot,
+    order,
+    kind: siblingKind.collection,
+    expireAtMs,
+    bytes,
+  });
+}
+
+/** Like `visibleSibling`, but anticipates the resolution, for a reader without the elements. */
+export function visibleOnceResolved(record: Record, nowMs: number): Sibling | undefined {
+  if (!hasProvisional(record)) return visibleSibling(record, nowMs);
+  const outcome = replay(record, emptyVersionVector, nowMs);
+  if (outcome === undefined) return visibleSibling(withoutCollections(record), nowMs);
+  const { type, expireAtMs } = outcome;
+  const winner = winningSibling(record.siblings);
+  if (winner === undefined || isExpired(expireAtMs, nowMs)) return undefined;
+  return { ...winner, expireAtMs, bytes: encodeCollectionMeta(type, []) };
+}
+
+/** The state of the key at one point of the replay. */
+interface KeyState {
+  readonly type: number;
+  readonly order: Timestamp;
+  readonly expireAtMs: number;
+  /** True if the expiry, or its absence, was set by a command such as EXPIRE or PERSIST. */
+  readonly isExplicit: boolean;
+  readonly writtenAt: Timestamp;
+  /** Elements written up to this timestamp have expired. */
+  readonly expiredUpTo: Timestamp;
+}
+
+/** Returns undefined if the key holds a string, on which the sloppy writes would have failed. */
+function replay(
+  { vv, siblings }: Record,
+  elements: VersionVector,
+  nowMs: number,
+): KeyState | undefined {
+  const marked = siblings.filter(isProvisional).sort((a, b) => a.dot.timestamp - b.dot.timestamp);
+  const latest = marked.at(-1) as Sibling;
+  const others = siblings.filter((sibling) => !isProvisional(sibling));
+  const known = winningSibling(others);
+  const base =
+    known?.kind === siblingKind.collection
+      ? known
+      : marked.findLast((sibling) => readMark(sibling)?.isInherited);
+  if (base === undefined && visibleSibling({ vv, siblings: others }, nowMs) !== undefined)
+    return undefined;
+
+  let state = stateOf(base ?? (marked[0] as Sibling), 0);
+  for (const sibling of marked) state = applyExpiryChange(state, sibling);
+  if (!isExpired(state.expireAtMs, nowMs)) return state;
+
+  const expiredUpTo = Math.max(state.expiredUpTo, endOf(state));
+  const isRecreated = [latest.dot, ...elements].some(({ timestamp }) => timestamp > expiredUpTo);
+  if (!isRecreated) return { ...state, expiredUpTo };
+  const type = latest.dot.timestamp > expiredUpTo ? typeOf(latest) : state.type;
+  return { ...state, type, expireAtMs: 0, isExplicit: false, expiredUpTo };
+}
+
+function applyExpiryChange(state: KeyState, sibling: Sibling): KeyState {
+  const since = readMark(sibling)?.expirySince ?? 0;
+  if (since === 0) return state;
+  const next = stateOf(sibling, state.expiredUpTo);
+  if (endOf(state) < since)
+    return { ...next, expiredUpTo: Math.max(state.expiredUpTo, endOf(state)) };
+  if (endOf(next) < state.order)
+    return { ...state, expiredUpTo: Math.max(state.expiredUpTo, endOf(next)) };
+  if (next.type !== state.type) return state;
+  const isConcurrent = state.isExplicit && state.writtenAt >= since;
+  return isConcurrent && endOf(state) >= endOf(next) ? state : next;
+}
+
+function stateOf(sibling: Sibling, expiredUpTo: Timestamp): KeyState {
+  const { dot, order, expireAtMs } = sibling;
+  const mark = readMark(sibling);
+  const isExplicit =
+    mark === undefined ? expireAtMs !== 0 || order !== dot.timestamp : mark.expirySince !== 0;
+  return {
+    type: typeOf(sibling),
+    order,
+    expireAtMs,
+    isExplicit,
+    writtenAt: dot.timestamp,
+    expiredUpTo,
+  };
+}
+
+/** The last timestamp before the key expires. A writer's clock may run ahead of a short TTL. */
+function endOf({ expireAtMs, writtenAt }: KeyState): Timestamp {
+  return expireAtMs === 0
+    ? Number.POSITIVE_INFINITY
+    : Math.max(timestampFromMs(expireAtMs) - 1, writtenAt);
+}
+
+function typeOf({ bytes }: Sibling): number {
+  return bytes[0] ?? 0;
+}
