@@ -13,6 +13,7 @@
  * extends the left position by a segment. Numbers are spaced out so that repeated inserts at the
  * same point need no more segments.
  */
+
 import { allocPooled, mapKey, timestampBytes, writeTimestamp, writeU48 } from '../../base/bytes.ts';
 
 const segmentBytes = timestampBytes + 6;
@@ -31,16 +32,19 @@ export function positionAfter(last: string | undefined, nowMs: number, nonce: nu
   return encodeSegment(last === undefined ? now : Math.max(now, numberAt(last, 0) + 1), nonce);
 }
 
-/** Assigns positions to the items of a new list, calling `nonce` once per item. */
+/**
+ * Assigns positions to the items of a new list, calling `nonce` once per item. They end before the
+ * current time, so that a node that has not seen them still pushes beyond them.
+ */
 export function* assignListPositions(
   items: readonly string[],
   nowMs: number,
   nonce: () => number,
 ): Generator<readonly [position: string, item: string]> {
-  let last: string | undefined;
+  let number = nowMs * numbersPerMs - items.length;
   for (const item of items) {
-    last = positionAfter(last, nowMs, nonce());
-    yield [last, item];
+    yield [encodeSegment(number, nonce()), item];
+    number += 1;
   }
 }
 

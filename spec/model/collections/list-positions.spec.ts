@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import {
+  assignListPositions,
   positionAfter,
   positionBefore,
   positionBetween,
@@ -41,6 +42,16 @@ function longest(list: readonly string[]): number {
 }
 
 describe('list positions', () => {
+  it('sorts the pushes of a node that has seen nothing around a list built in bulk', () => {
+    const built = [...assignListPositions(new Array(5000).fill(''), nowMs, () => 7)];
+    const all = [
+      positionBefore(undefined, nowMs, 1),
+      ...built.map(([position]) => position),
+      positionAfter(undefined, nowMs, 1),
+    ];
+    expect([...new Set(all)].sort()).to.deep.equal(all);
+  });
+
   it('sorts positions in list order for any insertion points and clock readings', () => {
     const step = fc.record({ place, atMs: fc.integer({ min: 0, max: 4_000_000_000_000 }), mark });
     fc.assert(
