@@ -204,4 +204,52 @@ export const collectionMutants: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'XS1',
+    why: 'a consumer group skips entries that arrive behind its last ID',
+    only: 'queues',
+    edits: [
+      {
+        file: 'lib/commands/stream/late-entries.ts',
+        find: 'if (checked >= lastId) return [];',
+        replace: 'return [];',
+      },
+    ],
+  },
+  {
+    name: 'XS2',
+    why: 'a late entry goes unnoticed while its stream stays cached',
+    only: 'queues',
+    edits: [
+      {
+        file: 'lib/commands/stream/late-entries.ts',
+        find: 'if (id > this.highestId) return;',
+        replace: 'return;',
+      },
+    ],
+  },
+  {
+    name: 'XS3',
+    why: "one writer's delivered range hides the entries of another",
+    only: 'queues',
+    edits: [
+      {
+        file: 'lib/commands/stream/delivery-history.ts',
+        find: 'range.writer === writer && range.after < id',
+        replace: 'range.after < id',
+      },
+    ],
+  },
+  {
+    name: 'XS4',
+    why: "the delivery history omits other writers' entries, so they are delivered repeatedly",
+    only: 'queues',
+    edits: [
+      {
+        file: 'lib/commands/stream/delivery.ts',
+        find: 'if (origin === undefined) continue;',
+        replace: 'if (origin?.writer !== self) continue;',
+      },
+    ],
+  },
 ];

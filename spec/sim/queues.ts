@@ -6,6 +6,7 @@
  *   C1  an acknowledged element is either still queued or was delivered to a client
  *   C2  all nodes give the same replies, and the length equals the number of readable elements
  *   C3  without failures no element is delivered twice; otherwise at most once per partition side
+ *   C4  a consumer group receives every entry that remains in its stream
  *
  * Elements popped for a client that received no reply are requeued before the final check
  * (lib/replication/transactions/unacked-pops.ts).
@@ -74,6 +75,17 @@ const board: QueueType = {
   length: 'ZCARD',
 };
 
+const stream: QueueType = {
+  begin: (key) => ['XGROUP', 'CREATE', key, 'workers', '0', 'MKSTREAM'],
+  add: (key, element) => ['XADD', key, '*', 'job', element],
+  take: (key) => `XREADGROUP GROUP workers one COUNT 1 BLOCK 300 STREAMS ${key} >`.split(' '),
+  taken: (result) => entryIn(result)?.[1][1],
+  remove: (key, result) => ['XDEL', key, entryIn(result)?.[0] ?? '0-1'],
+  all: (key) => ['XRANGE', key, '-', '+'],
+  elements: (result) => (result as readonly Entry[]).map(([, [, element]]) => element),
+  length: 'XLEN',
+};
+
 const kinds: { readonly [name: string]: QueueType } = {
   list,
   // FIFO order exercises the watermark, by which a key's version vector covers its popped elements
@@ -99,15 +111,11 @@ const kinds: { readonly [name: string]: QueueType } = {
     elements: texts,
     length: 'SCARD',
   },
-  stream: {
-    begin: (key) => ['XGROUP', 'CREATE', key, 'workers', '0', 'MKSTREAM'],
-    add: (key, element) => ['XADD', key, '*', 'job', element],
-    take: (key) => `XREADGROUP GROUP workers one COUNT 1 BLOCK 300 STREAMS ${key} >`.split(' '),
-    taken: (result) => entryIn(result)?.[1][1],
-    remove: (key, result) => ['XDEL', key, entryIn(result)?.[0] ?? '0-1'],
-    all: (key) => ['XRANGE', key, '-', '+'],
-    elements: (result) => (result as readonly Entry[]).map(([, [, element]]) => element),
-    length: 'XLEN',
+  stream,
+  // Without removals, every delivered entry could be mistaken for a late one.
+  log: {
+    ...stream,
+    remove: (key, result) => ['XACK', key, 'workers', entryIn(result)?.[0] ?? '0-1'],
   },
 };
 
@@ -171,8 +179,33 @@ class QueueWorkload {
     const result = await this.#harness.healAndConverge(ask);
     this.#count(`${this.#name}s, ${this.#scenario}`);
     if (result === undefined) this.#failures.push('C2: nodes differ');
-    else this.#check(JSON.parse(result));
+    else {
+      const replies = JSON.parse(result);
+      if (this.#kind.begin !== undefined) await ring.time.run(this.#drainGroups(replies));
+      this.#check(replies);
+    }
     return { failures: this.#failures, counts: this.#counts };
+  }
+
+  /** An entry whose reply was lost is pending, and any other must be delivered now. */
+  async #drainGroups(replies: readonly unknown[]): Promise<void> {
+    const [node = 0] = this.#harness.ring.present;
+    for (const [at, key] of keys.entries()) {
+      const read = async (id: string): Promise<readonly string[]> => {
+        const words = `XREADGROUP GROUP workers one STREAMS ${key} ${id}`.split(' ');
+        const [result] = await this.#send(node, words);
+        return Array.isArray(result) ? this.#kind.elements(result[0][1]) : [];
+      };
+      for (const element of await read('>')) (this.#additions.get(element) as Addition).times += 1;
+      const pending = await read('0');
+      const skipped = this.#kind
+        .elements(replies[2 * at])
+        .filter(
+          (element) => !pending.includes(element) && this.#additions.get(element)?.times === 0,
+        );
+      if (skipped.length > 0)
+        this.#failures.push(`C4: ${key} skipped ${skipped} (${this.#scenario})`);
+    }
   }
 
   async #runClient(node: number, count: number): Promise<void> {

@@ -1,4 +1,5 @@
 /** Streams and consumer groups in a ring, under network partitions and process pauses. */
+
 import { expect } from 'chai';
 import { maxWrittenKeys } from '../../lib/commands/session/written-keys.ts';
 import type { CommandArg } from './sim-connection.ts';
@@ -48,7 +49,7 @@ describe('a stream in a simulated ring', () => {
     expect(new Set(ids).size).to.equal(21);
   });
 
-  it('returns UNCERTAIN for an XADD that spans a pause only if the stream has a consumer group', async () => {
+  it('acknowledges an XADD that spans a pause, even if the stream has a consumer group', async () => {
     const ring = await new SimRing(57, { nodes: 3, network: { delayMs: () => 10 } }).bootstrap();
     await ring.run(0, 'XGROUP', 'CREATE', '{s}jobs', 'team', 0, 'MKSTREAM');
     const keys = ['{s}jobs', '{s}news'];
@@ -69,7 +70,7 @@ describe('a stream in a simulated ring', () => {
         if (code !== '-UNAVAILABLE') seen.add(`${key} ${code}`);
       }
     }
-    expect([...seen]).to.deep.equal(['{s}jobs -UNCERTAIN', '{s}news id']);
+    expect([...seen]).to.deep.equal(['{s}jobs id', '{s}news id']);
   });
 
   it('delivers 1000 entries to one blocked consumer and the rest to the next', async () => {

@@ -269,7 +269,7 @@ export class FakeNode {
           find: async () => undefined,
         },
         ring: () => this.ring,
-        members: { allSupport: () => true, requireAll: () => undefined },
+        members: { active: [0], allSupport: () => true, requireAll: () => undefined },
         slotMap: () => this.slotMap,
         changes: this.changes,
         isMultiNode: this.coordinator.quorum().n > 1,

@@ -97,7 +97,7 @@ export interface ClusterDeps {
   /** The current state of the ring. */
   ring(): Ring;
   /** Checks whether all members support a feature; see `cluster/leadership/capabilities.ts`. */
-  readonly members: Pick<RingView, 'allSupport' | 'requireAll'>;
+  readonly members: Pick<RingView, 'active' | 'allSupport' | 'requireAll'>;
   /** True if the ring has more than one member. The value changes as nodes join and leave. */
   readonly isMultiNode: boolean;
   /** The slot map for cluster clients; the same object until it changes. */

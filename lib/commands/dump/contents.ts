@@ -3,12 +3,18 @@
 import { assignListPositions } from '../../model/collections/list-positions.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import { decodeScore, encodeScore } from '../../model/collections/scores.ts';
-import type { RdbCollection, RdbGroup, RdbStream } from '../../redis/rdb/value.ts';
+import {
+  type RdbCollection,
+  type RdbGroup,
+  type RdbStream,
+  releasedConsumer,
+} from '../../redis/rdb/value.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
 import { collectWithHeartbeats, mapWithHeartbeats } from '../collections/heartbeat-loops.ts';
 import { type CommandContext, wallMsOf } from '../core/command.ts';
-import { listConsumerGroups } from '../stream/consumer-group.ts';
+import { type ConsumerGroup, listConsumerGroups } from '../stream/consumer-group.ts';
+import { findLateEntries, withRecountedReads } from '../stream/late-entries.ts';
 import { Stream } from '../stream/stream.ts';
 import {
   consumerPrefix,
@@ -18,9 +24,11 @@ import {
   encodeStreamEntry,
   encodeStreamMetadata,
   entryElementName,
+  entryPrefix,
   groupElementName,
   groupPendingPrefix,
   streamMetadataName,
+  stripPrefix,
 } from '../stream/stream-format.ts';
 
 export function toRdbCollection(call: CommandContext, elements: KeyElements): RdbCollection {
@@ -53,13 +61,29 @@ function streamContents(call: CommandContext, stream: Stream): RdbStream {
     lastId: stats.lastId,
     maxDeletedId: stats.maxDeletedId,
     entriesAdded: stats.entriesAdded,
-    groups: listConsumerGroups(stream).map((group) => ({
-      name: group.name,
-      ...group.state,
-      pending: [...group.pending()],
-      consumers: group.consumers,
-    })),
+    groups: listConsumerGroups(stream).map((group) => groupContents(stream, group)),
   };
+}
+
+/**
+ * RDB cannot express an undelivered entry behind a group's last ID. Such entries are exported as
+ * pending without an owner, so that they can be claimed.
+ */
+function groupContents(stream: Stream, group: ConsumerGroup): RdbGroup {
+  const { name, state } = group;
+  const pending = [...group.pending()];
+  const consumers = [...group.consumers];
+  const late = findLateEntries(stream, name, state)
+    .map((element) => stripPrefix(element.name, entryPrefix))
+    .filter((id) => group.pendingAt(id) === undefined);
+  const { lastId, entriesRead } = late.length > 0 ? withRecountedReads(stream, state, 0) : state;
+  if (late.length > 0) {
+    const consumer = releasedConsumer;
+    for (const id of late) pending.push({ id, consumer, deliveredAtMs: 0, deliveries: 0 });
+    pending.sort((a, b) => (a.id < b.id ? -1 : 1));
+    if (!group.hasConsumer(consumer)) consumers.unshift({ name: consumer, seenAtMs: 0 });
+  }
+  return { name, lastId, entriesRead, pending, consumers };
 }
 
 /** The type and elements of a collection restored from a dump. */

@@ -79,7 +79,8 @@ const xclaim = streamWriteHandler(rawArguments, (stream, args, { call, key, noti
   );
   const claim = parseClaim(args, nowMs);
   const { state } = group;
-  if (claim.lastId > state.lastId) group.state = { ...state, lastId: claim.lastId };
+  if (claim.lastId > state.lastId)
+    group.state = { lastId: claim.lastId, entriesRead: state.entriesRead };
   const consumer = nameArgument(args, 3);
   const claimed: StreamId[] = [];
   for (const id of claim.ids) {

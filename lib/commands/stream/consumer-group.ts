@@ -2,9 +2,12 @@
  * A stream consumer group. Each entry is delivered to one consumer and stays pending until it is
  * acknowledged. Pending entries are indexed by ID, both per group and per consumer.
  */
+
 import { fromMapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { writeSilently } from '../transactions/content-stamps.ts';
+import { withDelivered } from './delivery-history.ts';
+import { findLateEntries, withRecountedReads } from './late-entries.ts';
 import type { Stream } from './stream.ts';
 import {
   consumerPendingPrefix,
@@ -22,7 +25,7 @@ import {
   type PendingEntry,
   stripPrefix,
 } from './stream-format.ts';
-import { minStreamId, type StreamId } from './stream-id.ts';
+import { higherStreamId, minStreamId, type StreamId } from './stream-id.ts';
 
 export interface Consumer {
   readonly name: string;
@@ -37,7 +40,7 @@ const seenTimeResolutionMs = 100;
 
 /** Returns undefined if the group does not exist. */
 export function findConsumerGroup(stream: Stream, name: string): ConsumerGroup | undefined {
-  return stream.elements.has(groupElementName(name)) ? new ConsumerGroup(stream, name) : undefined;
+  return stream.hasGroup(name) ? new ConsumerGroup(stream, name) : undefined;
 }
 
 /**
@@ -78,8 +81,22 @@ export class ConsumerGroup {
     this.name = name;
   }
 
+  /** Includes the deliveries of all coordinators that read for the group concurrently. */
   get state(): GroupState {
-    return decodeGroupState(this.#stream.elements.get(groupElementName(this.name)) ?? '');
+    const stream = this.#stream;
+    const element = groupElementName(this.name);
+    const winner = decodeGroupState(stream.elements.get(element) ?? '');
+    let { lastId, history } = winner;
+    if (history === undefined) return winner;
+    for (const value of stream.elements.siblings(element).slice(1)) {
+      const other = decodeGroupState(value);
+      if (other.history?.startId !== history.startId) continue;
+      lastId = higherStreamId(lastId, other.lastId);
+      history = withDelivered(history, other.history.ranges);
+    }
+    if (history === winner.history) return winner;
+    const merged = { lastId, entriesRead: undefined, history };
+    return withRecountedReads(stream, merged, findLateEntries(stream, this.name, merged).length);
   }
 
   /** Setting the state for the first time creates the group. */

@@ -1,11 +1,21 @@
 /** Delivers stream entries to the consumers of a group. */
+
+import type { Element } from '../../model/collections/ordering.ts';
 import { nullArray, type Reply } from '../../redis/resp/reply.ts';
 import type { ConsumerGroup } from './consumer-group.ts';
+import { type DeliveryHistory, type WriterRange, withDelivered } from './delivery-history.ts';
 import { advanceGroupState } from './group-lag.ts';
-import type { Stream, StreamEntry } from './stream.ts';
-import type { PendingEntry } from './stream-format.ts';
+import { findLateEntries, setCheckpoint, withRecountedReads } from './late-entries.ts';
+import { type Stream, type StreamEntry, toStreamEntry } from './stream.ts';
+import {
+  decodeEntryOrigin,
+  entryPrefix,
+  type GroupState,
+  type PendingEntry,
+  stripPrefix,
+} from './stream-format.ts';
 import { streamEntryReply } from './stream-handlers.ts';
-import { formatStreamId, maxStreamId, nextStreamId, type StreamId } from './stream-id.ts';
+import { formatStreamId, minStreamId, nextStreamId, type StreamId } from './stream-id.ts';
 
 /** The consumer on whose behalf entries are read or claimed. */
 export interface ConsumerContext {
@@ -27,28 +37,62 @@ export function streamEntriesAfter(
   id: StreamId,
   limit: number,
 ): readonly StreamEntry[] {
-  const from = nextStreamId(id);
-  return from === undefined ? [] : takeFirst(stream.range({ from, to: maxStreamId }), limit);
+  return stream.entryElementsAfter(id, limit).map(toStreamEntry);
 }
 
 /**
- * Delivers entries that the group has not received yet. They become pending unless `noAck` is set.
+ * Delivers entries that the group has not received yet, starting with late ones. They become pending
+ * unless `noAck` is set. `self` is this node's `preferenceIndex`.
  */
 export function deliverNewEntries(
   context: ConsumerContext,
   limit: number,
   noAck: boolean,
+  self: number,
 ): readonly StreamEntry[] {
   const { stream, group, consumer, nowMs } = context;
-  const { state } = group;
-  const found = streamEntriesAfter(stream, state.lastId, limit);
-  if (found.length === 0) return found;
+  const before = group.state;
+  const late = findLateEntries(stream, group.name, before, limit + 1);
+  const hasMoreLate = late.length > limit;
+  const elements = hasMoreLate
+    ? late.slice(0, limit)
+    : late.concat(stream.entryElementsAfter(before.lastId, limit - late.length));
+  if (elements.length === 0) return [];
   markConsumerSeen(context);
+  const found = elements.map(toStreamEntry);
   const { stats } = stream;
-  group.state = found.reduce((before, { id }) => advanceGroupState(stats, before, id), state);
+  // The read counter is corrected with the last late entry. Until then, XINFO derives it.
+  let state = late.length > 0 && !hasMoreLate ? withRecountedReads(stream, before, 0) : before;
+  for (const { id } of found) if (id > state.lastId) state = advanceGroupState(stats, state, id);
+  const history = historyAfter(before, elements, self);
+  if (history !== undefined) {
+    state = { lastId: state.lastId, entriesRead: state.entriesRead, history };
+    if (!hasMoreLate) setCheckpoint(stream, group.name, history, state.lastId);
+  }
+  group.state = state;
   if (noAck) return found;
   for (const { id } of found) group.deliver({ id, consumer, deliveredAtMs: nowMs, deliveries: 1 });
   return found;
+}
+
+/** A group has no history until it receives an entry with an origin. */
+function historyAfter(
+  { lastId, history }: GroupState,
+  delivered: readonly Element[],
+  self: number,
+): DeliveryHistory | undefined {
+  const added: WriterRange[] = [];
+  for (const { name, value } of delivered) {
+    const origin = decodeEntryOrigin(value);
+    if (origin === undefined) continue;
+    const { writer } = origin;
+    // This node has all its own entries, so a gap among them can only be a removal.
+    const after = writer === self ? minStreamId : origin.after;
+    if (writer === self && added.at(-1)?.writer === self) added.pop();
+    added.push({ writer, after, last: stripPrefix(name, entryPrefix) });
+  }
+  if (added.length === 0) return history;
+  return withDelivered(history ?? { startId: lastId, ranges: [] }, added);
 }
 
 /** Redelivers the consumer's pending entries with IDs greater than `afterId`. */

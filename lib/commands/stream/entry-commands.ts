@@ -8,9 +8,18 @@ import { firstArgumentKey } from '../metadata/command-metadata.ts';
 import { argument, isKeyword, OptionReader, parseClampedInteger } from '../protocol/arguments.ts';
 import { wrongArgumentCount } from '../protocol/errors.ts';
 import { currentTransaction } from '../transactions/atomic-handler.ts';
-import { parseXaddId, type StreamIdGenerator } from './id-generator.ts';
-import type { Stream } from './stream.ts';
+import type { EntryOrigin } from './delivery-history.ts';
 import {
+  generateFromClock,
+  maxBlockOffset,
+  parseXaddId,
+  type StreamIdGenerator,
+  sequenceBlockOf,
+} from './id-generator.ts';
+import type { Stream } from './stream.ts';
+import { entryPrefix, entryWriter, stripPrefix } from './stream-format.ts';
+import {
+  localWriter,
   parseStreamIds,
   rawArguments,
   streamEntryReply,
@@ -24,6 +33,7 @@ import {
   parseEndId,
   parseStartId,
   parseStreamId,
+  previousStreamId,
   type StreamId,
   type StreamIdRange,
 } from './stream-id.ts';
@@ -31,6 +41,11 @@ import { type TrimOptions, TrimOptionsParser, trimStream } from './trimming.ts';
 
 const idTooSmallError =
   'ERR The ID specified in XADD is equal or smaller than the target stream top item';
+
+const lowestInputs = { last: minStreamId, nowMs: 0, writer: 0, writers: 1, offset: 0 };
+
+/** How many entries XADD searches for the previous one that this node added. */
+const maxOriginSearch = 1000;
 
 interface XaddRequest {
   readonly generateId: StreamIdGenerator;
@@ -54,7 +69,7 @@ function parseXadd(args: readonly Buffer[]): XaddRequest {
   if (fields.length === 0 || fields.length % 2 === 1) {
     throw new RedisError(wrongArgumentCount('xadd'));
   }
-  if (generateId({ last: minStreamId, nowMs: 0, ownerIndex: 0 }) === minStreamId) {
+  if (generateId !== generateFromClock && generateId(lowestInputs) === minStreamId) {
     throw new RedisError('ERR The ID specified in XADD must be greater than 0-0');
   }
   return { generateId, fields, trimming, createsStream };
@@ -69,15 +84,22 @@ const xadd = streamWriteHandler(parseXadd, (stream, entry, { call, key, notify }
       'ERR The stream has exhausted the last possible ID, unable to add more items',
     );
   }
-  const ownerIndex = call.coordinator.preferenceIndex(call.session.db, key);
+  const { cluster, settings, system } = call.deps;
+  const txn = currentTransaction(call);
+  const { isSloppy } = txn;
+  const writer = localWriter(call, key);
+  const writers = Math.max(cluster.members.active.length, writer + 1);
   const nowMs = stableAcrossRetries(call, 'now', () => wallMsOf(call));
-  const id = generateId({ last, nowMs, ownerIndex });
+  // A fallback may have dropped entries that it added in this millisecond.
+  const offset = isSloppy ? system.random.u48() % maxBlockOffset : 0;
+  const id = generateId({ last, nowMs, writer, writers, offset });
   if (id <= last) throw new RedisError(idTooSmallError);
-  stream.add(id, fields);
-  // A consumer group that has already read a higher ID would never receive this entry.
-  if (call.deps.cluster.isMultiNode && stream.hasGroups) currentTransaction(call).failOnStall();
+  const hasOrigin = cluster.isMultiNode && cluster.members.allSupport('sloppy-writes');
+  stream.add(id, fields, hasOrigin ? originOf(stream, id, writer, writers, isSloppy) : undefined);
+  // Without an origin, the entry never reaches a group that has already read a higher ID.
+  if (!hasOrigin && cluster.isMultiNode && stream.groupCount > 0) txn.failOnStall();
   notify('xadd');
-  if (trimming !== undefined && trimStream(stream, trimming, call.deps.settings) > 0)
+  if (trimming !== undefined && !isSloppy && trimStream(stream, trimming, settings) > 0)
     notify('xtrim');
   return formatStreamId(id);
 });
@@ -92,6 +114,32 @@ function sloppyEffectOfXadd(args: readonly Buffer[]): SloppyEffect | undefined {
 
 const trimKeywords = ['maxlen', 'minid', 'limit'];
 
+/**
+ * Links a new entry to this node's previous one. Any ID between the two is also correct, but leaves
+ * a gap in the delivery history of each group.
+ */
+function originOf(
+  stream: Stream,
+  id: StreamId,
+  writer: number,
+  writers: number,
+  isSloppy: boolean,
+): EntryOrigin {
+  const { topId } = stream;
+  const followsOtherWriter =
+    sequenceBlockOf(id) % writers === writer && sequenceBlockOf(topId) % writers !== writer;
+  // The usual case reads no entry, so an evicted stream is not reloaded.
+  if (topId !== minStreamId && !followsOtherWriter) return { writer, after: topId };
+  let searched = 0;
+  for (const { name, value } of stream.entryElements(undefined, true)) {
+    searched += 1;
+    if (entryWriter(value) === writer || searched === maxOriginSearch)
+      return { writer, after: stripPrefix(name, entryPrefix) };
+  }
+  // A fallback may have added earlier entries and dropped them.
+  return { writer, after: isSloppy ? (previousStreamId(id) as StreamId) : minStreamId };
+}
+
 function parseXtrim(args: readonly Buffer[]): TrimOptions {
   const options = new OptionReader(args, 2);
   const trimmingOptions = new TrimOptionsParser();
@@ -105,10 +153,11 @@ const xtrim = streamWriteHandler(parseXtrim, (stream, trimming, { call, notify }
   return count;
 });
 
-const xdel = streamWriteHandler(rawArguments, (stream, args, { notify }) => {
+const xdel = streamWriteHandler(rawArguments, (stream, args, { call, key, notify }) => {
   if (!stream.exists) return 0;
   const existing = [...new Set(parseStreamIds(args, 2))].filter((id) => stream.has(id));
-  stream.remove(existing, true);
+  if (currentTransaction(call).isSloppy) stream.removeSloppily(existing, localWriter(call, key));
+  else stream.remove(existing, true);
   if (existing.length > 0) notify('xdel');
   return existing.length;
 });

@@ -27,7 +27,12 @@ import { type ConsumerGroup, requireConsumerGroup } from './consumer-group.ts';
 import { deliverNewEntries, redeliverPending, streamEntriesAfter } from './delivery.ts';
 import { xrevrange } from './entry-commands.ts';
 import type { Stream, StreamEntry } from './stream.ts';
-import { createStreamContext, openStream, streamEntryReply } from './stream-handlers.ts';
+import {
+  createStreamContext,
+  localWriter,
+  openStream,
+  streamEntryReply,
+} from './stream-handlers.ts';
 import { maxStreamId, parseStreamId, type StreamId } from './stream-id.ts';
 
 /** The consumer that XREADGROUP reads for. */
@@ -165,7 +170,7 @@ function readSource(call: CommandContext, source: Source, request: ReadRequest):
     const { notify } = createStreamContext(call, key, stream);
     const context = { stream, group, consumer: reader.consumer, nowMs: wallMsOf(call), notify };
     if (after !== undefined) return redeliverPending(context, after, maxCount);
-    found = deliverNewEntries(context, maxCount, reader.noAck);
+    found = deliverNewEntries(context, maxCount, reader.noAck, localWriter(call, key));
   }
   return found.length === 0 ? undefined : mapWithHeartbeats(call, found, streamEntryReply);
 }

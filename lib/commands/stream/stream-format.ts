@@ -17,13 +17,21 @@
  * value starts with part of its ID only so that new entries sort last in value order too.
  *
  * `removed` counts deleted and trimmed entries; adding the stream's length gives `entries-added`.
- * This format is persisted, so it may only be extended by appending.
+ * This format is persisted, so it may only be extended by appending or with new tags.
+ *
+ * Rings with the `sloppy-writes` capability also use these forms (docs/internals/streams.md):
+ *
+ *   0 | writer (2)              as for name 1, but only for that writer's sloppy removals
+ *   2 | group                   as above | version 1 | start id | (writer (2) | after id | last id)*
+ *   128 | id                    129 | bytes 3 to 8 of the id | writer (2) | after id | fields as above
  */
+
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import type { Element } from '../../storage/engine/element-keys.ts';
+import type { DeliveryHistory, EntryOrigin, WriterRange } from './delivery-history.ts';
 import { minStreamId, type StreamId } from './stream-id.ts';
 
 const tags = { facts: 1, group: 2, consumer: 3, pending: 4, entry: 128 } as const;
@@ -31,6 +39,13 @@ type ElementType = keyof typeof tags;
 
 const idBytes = 16;
 const numberBytes = 7;
+const writerBytes = 2;
+const originBytes = writerBytes + idBytes;
+const rangeBytes = originBytes + idBytes;
+const entryHeaderBytes = 7;
+const entryWithOriginTag = 129;
+const historyStart = 1 + idBytes + numberBytes;
+const historyVersion = '\x01';
 const tagChars: { readonly [role in ElementType]: string } = {
   facts: String.fromCharCode(tags.facts),
   group: String.fromCharCode(tags.group),
@@ -45,6 +60,11 @@ export type ElementPrefix = string;
 export const streamMetadataName: string = tagChars.facts;
 export const groupPrefix: ElementPrefix = tagChars.group;
 export const entryPrefix: ElementPrefix = tagChars.entry;
+export const metadataDeltaPrefix: ElementPrefix = '\0';
+
+export function metadataDeltaName(writer: number): string {
+  return metadataDeltaPrefix + encodeU16(writer);
+}
 
 /** Group and consumer names are binary strings, like element names. */
 export function groupElementName(group: string): string {
@@ -130,16 +150,37 @@ export interface GroupState {
   readonly lastId: StreamId;
   /** Undefined if the count cannot be determined. */
   readonly entriesRead: number | undefined;
+  /** If absent, all entries up to `lastId` count as delivered. */
+  readonly history?: DeliveryHistory;
 }
 
-export function encodeGroupState({ lastId, entriesRead }: GroupState): string {
-  return tagChars.group + lastId + encodeU56(entriesRead === undefined ? 0 : entriesRead + 1);
+export function encodeGroupState({ lastId, entriesRead, history }: GroupState): string {
+  let value = tagChars.group + lastId + encodeU56(entriesRead === undefined ? 0 : entriesRead + 1);
+  if (history === undefined) return value;
+  value += historyVersion + history.startId;
+  for (const { writer, after, last } of history.ranges) value += encodeU16(writer) + after + last;
+  return value;
 }
 
 export function decodeGroupState(value: string): GroupState {
   checkTag('group', value);
+  const lastId = idAt(value, 1);
   const read = decodeU56(value, 1 + idBytes);
-  return { lastId: idAt(value, 1), entriesRead: read === 0 ? undefined : read - 1 };
+  const entriesRead = read === 0 ? undefined : read - 1;
+  if (value.length === historyStart) return { lastId, entriesRead };
+  return { lastId, entriesRead, history: decodeHistory(value) };
+}
+
+function decodeHistory(value: string): DeliveryHistory {
+  const start = historyStart + 1 + idBytes;
+  if (value[historyStart] !== historyVersion || (value.length - start) % rangeBytes !== 0)
+    throw unknownFormatError('group');
+  const ranges: WriterRange[] = [];
+  for (let at = start; at < value.length; at += rangeBytes) {
+    const after = idAt(value, at + writerBytes);
+    ranges.push({ writer: decodeU16(value, at), after, last: idAt(value, at + originBytes) });
+  }
+  return { startId: idAt(value, historyStart + 1), ranges };
 }
 
 export function encodeConsumer(seenAtMs: number): string {
@@ -178,26 +219,52 @@ export function decodePendingEntry(value: string): PendingEntry {
 }
 
 /** `fields` alternates between field names and values. */
-export function encodeStreamEntry(id: StreamId, fields: readonly Buffer[]): string {
+export function encodeStreamEntry(
+  id: StreamId,
+  fields: readonly Buffer[],
+  origin?: EntryOrigin,
+): string {
   let bytes = 0;
   for (const field of fields) bytes += field.length + 2;
   const writer = new ByteWriter(bytes);
   for (const field of fields) writer.lengthPrefixed(field);
-  return tagChars.entry + id.slice(2, 8) + mapKey(writer.finish());
+  const body = mapKey(writer.finish());
+  if (origin === undefined) return tagChars.entry + id.slice(2, 8) + body;
+  const header = String.fromCharCode(entryWithOriginTag) + id.slice(2, 8);
+  return header + encodeU16(origin.writer) + origin.after + body;
+}
+
+/** Returns undefined unless the value is that of an entry with an origin. */
+export function entryWriter(value: string): number | undefined {
+  const hasOrigin =
+    value.charCodeAt(0) === entryWithOriginTag && value.length >= entryHeaderBytes + originBytes;
+  return hasOrigin ? decodeU16(value, entryHeaderBytes) : undefined;
+}
+
+export function decodeEntryOrigin(value: string): EntryOrigin | undefined {
+  const writer = entryWriter(value);
+  if (writer === undefined) return undefined;
+  return { writer, after: idAt(value, entryHeaderBytes + writerBytes) };
 }
 
 export function decodeStreamEntry(value: string): readonly Buffer[] {
-  checkTag('entry', value);
+  const hasOrigin = entryWriter(value) !== undefined;
+  if (!hasOrigin) checkTag('entry', value);
+  const start = entryHeaderBytes + (hasOrigin ? originBytes : 0);
+  if (value.length < start) throw unknownFormatError('entry');
   const bytes = fromMapKey(value);
-  const reader = new ByteReader('an entry of a stream', bytes, 7, bytes.length);
+  const reader = new ByteReader('an entry of a stream', bytes, start, bytes.length);
   const fields: Buffer[] = [];
   while (!reader.isAtEnd) fields.push(reader.bytes(reader.varint()));
   return fields;
 }
 
 function checkTag(role: ElementType, value: string): void {
-  if (value.charCodeAt(0) === tags[role]) return;
-  throw new RedisError(
+  if (value.charCodeAt(0) !== tags[role]) throw unknownFormatError(role);
+}
+
+function unknownFormatError(role: ElementType): RedisError {
+  return new RedisError(
     `ERR cannot decode the ${role} element of this stream: it uses the format of a later ` +
       'release',
   );
@@ -216,6 +283,14 @@ function encodeU56(value: number): string {
 function encodeU32(value: number): string {
   const low = value >>> 0;
   return String.fromCharCode(low >>> 24, (low >>> 16) & 255, (low >>> 8) & 255, low & 255);
+}
+
+function encodeU16(value: number): string {
+  return String.fromCharCode(value >>> 8, value & 255);
+}
+
+function decodeU16(text: string, at: number): number {
+  return text.charCodeAt(at) * 256 + text.charCodeAt(at + 1);
 }
 
 function decodeU56(text: string, at: number): number {

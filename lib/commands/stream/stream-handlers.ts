@@ -2,6 +2,7 @@
  * Handler wrappers for single-stream commands. As in Redis, arguments are parsed before the key is
  * read, so an argument error is reported regardless of the key's type.
  */
+
 import { mapKey } from '../../base/bytes.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import {
@@ -79,6 +80,11 @@ export function createStreamContext(
     key,
     notify: (event) => notifyCollectionChanged(call, key, streamEvent(event), elements),
   };
+}
+
+/** The number that identifies this node in the stream's IDs and entries. */
+export function localWriter({ coordinator, session }: CommandContext, key: Buffer): number {
+  return coordinator.preferenceIndex(session.db, key);
 }
 
 /** Returns an argument as a group or consumer name. */

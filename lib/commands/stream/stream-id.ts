@@ -3,6 +3,7 @@
  * memory it is a 16-byte binary string (`mapKey`), so IDs can be compared with `<` and used in
  * element names directly.
  */
+
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 
@@ -16,7 +17,7 @@ export const maxStreamId: StreamId = '\xff'.repeat(idBytes);
 
 const invalidId = 'ERR Invalid stream ID specified as stream command argument';
 
-interface IdParts {
+export interface IdParts {
   readonly ms: bigint;
   readonly sequence: bigint;
 }
@@ -37,6 +38,10 @@ export function splitStreamId(id: StreamId): IdParts {
 export function formatStreamId(id: StreamId): string {
   const { ms, sequence } = splitStreamId(id);
   return `${ms}-${sequence}`;
+}
+
+export function higherStreamId(a: StreamId, b: StreamId): StreamId {
+  return a > b ? a : b;
 }
 
 /** Returns undefined if `id` is the highest possible ID. */

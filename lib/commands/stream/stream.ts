@@ -1,7 +1,9 @@
 /** Stream operations, implemented on top of the key's collection elements. */
+
 import type { Element } from '../../model/collections/ordering.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { writeSilently } from '../transactions/content-stamps.ts';
+import type { EntryOrigin } from './delivery-history.ts';
 import type { StreamStats } from './group-lag.ts';
 import {
   decodeStreamEntry,
@@ -12,13 +14,22 @@ import {
   encodeStreamMetadata,
   entryElementName,
   entryPrefix,
+  groupElementName,
   groupPrefix,
+  metadataDeltaName,
+  metadataDeltaPrefix,
   prefixUpperBound,
   type StreamMetadata,
   streamMetadataName,
   stripPrefix,
 } from './stream-format.ts';
-import { maxStreamId, minStreamId, type StreamId, type StreamIdRange } from './stream-id.ts';
+import {
+  higherStreamId,
+  maxStreamId,
+  minStreamId,
+  type StreamId,
+  type StreamIdRange,
+} from './stream-id.ts';
 
 /** Whether elements are ordered by name or by value. */
 type Order = 'name' | 'value';
@@ -53,13 +64,22 @@ export class Stream {
     return this.elements.size - this.#rankOf(entryPrefix);
   }
 
-  get hasGroups(): boolean {
-    return this.count('name', groupPrefix) > 0;
+  get groupCount(): number {
+    return this.count('name', groupPrefix);
+  }
+
+  hasGroup(name: string): boolean {
+    return this.elements.has(groupElementName(name));
   }
 
   /** Returns the number of entries with a lower ID. */
   countBefore(id: StreamId): number {
     return this.#rankOf(entryElementName(id)) - this.#rankOf(entryPrefix);
+  }
+
+  /** Returns the number of entries with a higher ID. */
+  countAfter(id: StreamId): number {
+    return this.elements.size - this.#rankAfter(id);
   }
 
   /** The ID of the first entry, or 0-0 if the stream is empty. */
@@ -89,13 +109,31 @@ export class Stream {
   }
 
   get metadata(): StreamMetadata {
-    const value = this.elements.get(streamMetadataName);
-    return value === undefined ? emptyStreamMetadata : decodeStreamMetadata(value);
+    // The metadata sorts before everything except its deltas.
+    const first = this.elements.outerName('first');
+    if (first === undefined || first > streamMetadataName) return emptyStreamMetadata;
+    const stored = this.#metadataAt(streamMetadataName);
+    if (first === streamMetadataName) return stored;
+    return this.#deltas().reduce(
+      (sum, { value }) => addMetadata(sum, decodeStreamMetadata(value)),
+      stored,
+    );
   }
 
   /** WATCH ignores changes to the metadata and to consumer groups, as in Redis. */
   set metadata(metadata: StreamMetadata) {
     writeSilently(this.elements, streamMetadataName, encodeStreamMetadata(metadata));
+    if (this.elements.outerName('first') === streamMetadataName) return;
+    for (const { name } of this.#deltas()) writeSilently(this.elements, name, undefined);
+  }
+
+  #metadataAt(name: string): StreamMetadata {
+    const value = this.elements.get(name);
+    return value === undefined ? emptyStreamMetadata : decodeStreamMetadata(value);
+  }
+
+  #deltas(): readonly Element[] {
+    return [...this.withPrefix('name', metadataDeltaPrefix)];
   }
 
   has(id: StreamId): boolean {
@@ -108,14 +146,25 @@ export class Stream {
   }
 
   /** Appends an entry. `id` must be greater than `lastId`. */
-  add(id: StreamId, fields: readonly Buffer[]): void {
-    this.elements.set(entryElementName(id), encodeStreamEntry(id, fields));
+  add(id: StreamId, fields: readonly Buffer[], origin: EntryOrigin | undefined): void {
+    this.elements.set(entryElementName(id), encodeStreamEntry(id, fields, origin));
   }
 
   *range({ from, to }: StreamIdRange = fullRange, reverse = false): Generator<StreamEntry> {
-    for (const { name, value } of this.#walk({ from, to }, reverse)) {
-      yield { id: stripPrefix(name, entryPrefix), fields: decodeStreamEntry(value) };
-    }
+    for (const element of this.entryElements({ from, to }, reverse)) yield toStreamEntry(element);
+  }
+
+  /** Like `range`, but does not decode the entries. */
+  entryElements({ from, to }: StreamIdRange = fullRange, reverse = false): Iterable<Element> {
+    const end = to === maxStreamId ? this.elements.size : this.#rankAfter(to);
+    return this.elements.range('name', this.#rankOf(entryElementName(from)), end, reverse);
+  }
+
+  /** Returns the first `limit` entries with a higher ID, without decoding them. */
+  entryElementsAfter(id: StreamId, limit: number): readonly Element[] {
+    const from = this.#rankAfter(id);
+    const to = Math.min(from + limit, this.elements.size);
+    return [...this.elements.range('name', from, to)];
   }
 
   /** Returns the IDs of the `count` oldest entries. */
@@ -131,17 +180,27 @@ export class Stream {
    */
   remove(ids: readonly StreamId[], leaveGaps: boolean): void {
     if (ids.length === 0) return;
-    const { topId, metadata } = this;
-    const { lastId, maxDeletedId, removed } = metadata;
-    const highest = (a: StreamId, b: StreamId): StreamId => (a > b ? a : b);
     // Write the metadata first, so that the key survives the removal of its last entry.
-    this.metadata = {
-      lastId: topId > lastId ? topId : lastId,
-      maxDeletedId: leaveGaps ? ids.reduce(highest, maxDeletedId) : maxDeletedId,
-      removed: removed + ids.length,
-    };
+    this.metadata = addMetadata(this.metadata, this.#removalOf(ids, leaveGaps));
     const named = ids.map((id) => ({ name: entryElementName(id) }));
     this.elements.deleteAll(named, rewriteThreshold);
+  }
+
+  /**
+   * XDEL without a read quorum. This node's metadata may be stale and would overwrite the current
+   * one, so the change goes into a delta, which the next write of the metadata absorbs.
+   */
+  removeSloppily(ids: readonly StreamId[], writer: number): void {
+    if (ids.length === 0) return;
+    const name = metadataDeltaName(writer);
+    const delta = addMetadata(this.#metadataAt(name), this.#removalOf(ids, true));
+    writeSilently(this.elements, name, encodeStreamMetadata(delta));
+    for (const id of ids) this.elements.delete(entryElementName(id));
+  }
+
+  #removalOf(ids: readonly StreamId[], leaveGaps: boolean): StreamMetadata {
+    const maxDeletedId = leaveGaps ? ids.reduce(higherStreamId) : minStreamId;
+    return { lastId: this.topId, maxDeletedId, removed: ids.length };
   }
 
   /**
@@ -169,10 +228,20 @@ export class Stream {
     return this.elements.ranked(order).rankOf({ name: '', value: text, hash: 0 });
   }
 
-  #walk({ from, to }: StreamIdRange, reverse = false): Iterable<Element> {
-    const ranked = this.elements.ranked('name');
-    // Appending a zero byte gives the next possible name, which makes `to` inclusive.
-    const end = to === maxStreamId ? ranked.size : this.#rankOf(`${entryElementName(to)}\0`);
-    return this.elements.range('name', this.#rankOf(entryElementName(from)), end, reverse);
+  #rankAfter(id: StreamId): number {
+    // Appending a zero byte gives the next possible name.
+    return this.#rankOf(`${entryElementName(id)}\0`);
   }
+}
+
+export function toStreamEntry({ name, value }: Element): StreamEntry {
+  return { id: stripPrefix(name, entryPrefix), fields: decodeStreamEntry(value) };
+}
+
+function addMetadata(a: StreamMetadata, b: StreamMetadata): StreamMetadata {
+  return {
+    lastId: higherStreamId(a.lastId, b.lastId),
+    maxDeletedId: higherStreamId(a.maxDeletedId, b.maxDeletedId),
+    removed: a.removed + b.removed,
+  };
 }

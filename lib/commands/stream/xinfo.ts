@@ -1,4 +1,5 @@
 /** XINFO STREAM, XINFO GROUPS and XINFO CONSUMERS. */
+
 import { fromMapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { MapReply, type Reply } from '../../redis/resp/reply.ts';
@@ -15,6 +16,7 @@ import {
 } from './consumer-group.ts';
 import { takeFirst } from './delivery.ts';
 import { consumerGroupLag, type StreamStats } from './group-lag.ts';
+import { findLateEntries, withRecountedReads } from './late-entries.ts';
 import type { Stream } from './stream.ts';
 import {
   nameArgument,
@@ -83,18 +85,35 @@ function summaryFields(stream: Stream): Fields {
 function fullFields(stream: Stream, extent: StreamStats, maxCount: number): Fields {
   return [
     ['entries', takeFirst(stream.range(), maxCount).map(streamEntryReply)],
-    ['groups', listConsumerGroups(stream).map((group) => groupDetails(group, extent, maxCount))],
+    [
+      'groups',
+      listConsumerGroups(stream).map((group) => groupDetails(stream, group, extent, maxCount)),
+    ],
   ];
 }
 
-function groupDetails(group: ConsumerGroup, extent: StreamStats, maxCount: number): Reply {
+function progressFields(stream: Stream, group: ConsumerGroup, stats: StreamStats): Fields {
   const { state } = group;
+  const late = findLateEntries(stream, group.name, state).length;
+  const { lastId, entriesRead } = late > 0 ? withRecountedReads(stream, state, late) : state;
+  const lag = late > 0 ? late + stream.countAfter(lastId) : consumerGroupLag(stats, state);
+  return [
+    ['last-delivered-id', formatStreamId(lastId)],
+    ['entries-read', entriesRead ?? null],
+    ['lag', lag ?? null],
+  ];
+}
+
+function groupDetails(
+  stream: Stream,
+  group: ConsumerGroup,
+  extent: StreamStats,
+  maxCount: number,
+): Reply {
   const pending = takeFirst(group.pending(), maxCount);
   return new MapReply([
     ['name', fromMapKey(group.name)],
-    ['last-delivered-id', formatStreamId(state.lastId)],
-    ['entries-read', state.entriesRead ?? null],
-    ['lag', consumerGroupLag(extent, state) ?? null],
+    ...progressFields(stream, group, extent),
     ['pel-count', group.pendingCount],
     [
       'pending',
@@ -132,14 +151,11 @@ const groupsInfo = streamReadHandler(
     requireStream(stream);
     const { stats } = stream;
     return listConsumerGroups(stream).map((group) => {
-      const { state } = group;
       return new MapReply([
         ['name', fromMapKey(group.name)],
         ['consumers', group.consumerCount],
         ['pending', group.pendingCount],
-        ['last-delivered-id', formatStreamId(state.lastId)],
-        ['entries-read', state.entriesRead ?? null],
-        ['lag', consumerGroupLag(stats, state) ?? null],
+        ...progressFields(stream, group, stats),
       ]);
     });
   },

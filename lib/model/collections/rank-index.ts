@@ -4,6 +4,7 @@
  * cost little more per operation than a thousand. To avoid cache misses, searches compare
  * contiguous numeric prefixes (ordering.ts).
  */
+
 import { assert } from '../../base/assert.ts';
 import { consumePrefetched } from '../../base/prefetch.ts';
 import { FenwickTree } from './fenwick-tree.ts';
@@ -43,6 +44,8 @@ export class RankIndex<T = unknown> {
   /** Prefix sums of the run lengths. Rebuilt lazily after a run is added or removed. */
   #totals: FenwickTree | undefined;
   #size = 0;
+  /** Called before each insertion. It must not use the index. */
+  onAdd: ((element: Element) => void) | undefined;
 
   constructor(ordering: Ordering<T>) {
     this.#ordering = ordering;
@@ -61,6 +64,7 @@ export class RankIndex<T = unknown> {
 
   /** Inserts `item`, the handle of `element`. */
   add(item: T, element: Element): void {
+    this.onAdd?.(element);
     const prefix = this.#ordering.prefixOf(element);
     const last = this.#runs.at(-1) ?? this.#addRun(0, 0);
     const first = this.#runs[0] as Run;

@@ -252,7 +252,11 @@ export class RingReader implements KeyspaceReader, GroupReader {
     const { ring, locator } = this.#deps;
     const owners = ring.coordinatorsOf(locator.locate(db, key).slot);
     const index = owners.indexOf(ring.self);
-    return index < 0 ? owners.length : index;
+    if (index >= 0) return index;
+    // Unlike the fallback order, this one does not shift when a layout change starts.
+    const others = ring.active.filter((member) => !owners.includes(member));
+    const rank = others.indexOf(ring.self);
+    return owners.length + (rank < 0 ? others.length : rank);
   }
 
   explain(db: number, key: Buffer, element?: Element): MaybePromise<KeyExplanation> {

@@ -7,21 +7,23 @@ import {
   splitStreamId,
 } from '../../../lib/commands/stream/stream-id.ts';
 
+type Inputs = Pick<StreamIdInputs, 'last' | 'nowMs' | 'writer'>;
+
 const small = fc.integer({ min: 0, max: 5 });
-const source: fc.Arbitrary<Omit<StreamIdInputs, 'ownerIndex'>> = fc.record({
+const source: fc.Arbitrary<Omit<Inputs, 'writer'>> = fc.record({
   last: fc
-    .tuple(small, small)
-    .map(([ms, sequence]) => createStreamId(BigInt(ms), BigInt(sequence))),
+    .tuple(small, fc.nat(14), small)
+    .map(([ms, block, at]) => createStreamId(BigInt(ms), BigInt(block * 2 ** 40 + at))),
   nowMs: small,
 });
-const generate = (text: string, inputs: StreamIdInputs): string =>
-  parseXaddId(Buffer.from(text))(inputs);
+const generate = (text: string, inputs: Inputs): string =>
+  parseXaddId(Buffer.from(text))({ ...inputs, writers: 6, offset: 0 });
 
 describe('XADD ID generation', () => {
   it('generates an increasing ID from the current time, or from the last ID if that is ahead', () => {
     fc.assert(
-      fc.property(source, small, (inputs, ownerIndex) => {
-        const id = generate('*', { ...inputs, ownerIndex });
+      fc.property(source, small, (inputs, writer) => {
+        const id = generate('*', { ...inputs, writer });
         expect(id > inputs.last).to.equal(true);
         const { ms } = splitStreamId(inputs.last);
         expect(splitStreamId(id).ms).to.equal(ms > inputs.nowMs ? ms : BigInt(inputs.nowMs));
@@ -31,21 +33,21 @@ describe('XADD ID generation', () => {
 
   it('keeps the requested millisecond for ms-*, and yields no valid ID if it precedes the last ID', () => {
     fc.assert(
-      fc.property(source, small, small, (inputs, ms, ownerIndex) => {
-        const id = generate(`${ms}-*`, { ...inputs, ownerIndex });
+      fc.property(source, small, small, (inputs, ms, writer) => {
+        const id = generate(`${ms}-*`, { ...inputs, writer });
         expect(splitStreamId(id).ms).to.equal(BigInt(ms));
         expect(id > inputs.last).to.equal(BigInt(ms) >= splitStreamId(inputs.last).ms);
       }),
     );
   });
 
-  it('generates distinct IDs on owners that append concurrently after the same entry', () => {
+  it('generates distinct IDs on members that append concurrently after the same entry', () => {
     fc.assert(
       fc.property(source, fc.array(small, { maxLength: 20 }), (inputs, clock) => {
-        const generated = [0, 1, 2].flatMap((ownerIndex) => {
+        const generated = [0, 1, 2, 3, 4, 5].flatMap((writer) => {
           let { last } = inputs;
           return clock.map((nowMs) => {
-            last = generate('*', { last, nowMs, ownerIndex });
+            last = generate('*', { last, nowMs, writer });
             return last;
           });
         });
@@ -56,13 +58,13 @@ describe('XADD ID generation', () => {
 
   it('starts the sequence number at 0 in each millisecond, as Redis does', () => {
     expect(
-      formatStreamId(generate('*', { last: createStreamId(4n, 7n), nowMs: 5, ownerIndex: 0 })),
+      formatStreamId(generate('*', { last: createStreamId(4n, 7n), nowMs: 5, writer: 0 })),
     ).to.equal('5-0');
     expect(
-      formatStreamId(generate('*', { last: createStreamId(5n, 7n), nowMs: 5, ownerIndex: 0 })),
+      formatStreamId(generate('*', { last: createStreamId(5n, 7n), nowMs: 5, writer: 0 })),
     ).to.equal('5-8');
     expect(
-      formatStreamId(generate('0-*', { last: createStreamId(0n, 0n), nowMs: 5, ownerIndex: 0 })),
+      formatStreamId(generate('0-*', { last: createStreamId(0n, 0n), nowMs: 5, writer: 0 })),
     ).to.equal('0-1');
   });
 });

@@ -1,7 +1,9 @@
+import { readFileSync } from 'node:fs';
 import { expect } from 'chai';
 import fc from 'fast-check';
 import * as form from '../../../lib/commands/stream/stream-format.ts';
 import { createStreamId } from '../../../lib/commands/stream/stream-id.ts';
+import { root } from '../../support/root.ts';
 
 const id = fc
   .tuple(fc.bigInt({ min: 0n, max: 2n ** 64n - 1n }), fc.bigInt({ min: 0n, max: 2n ** 64n - 1n }))
@@ -104,6 +106,26 @@ describe('stream storage format', () => {
     expect(wakingNames(false)).to.deep.equal([form.groupElementName('g')]);
     expect(form.wakesBlockedClients({ kind: 'list', name: Buffer.of(1) }, true)).to.equal(true);
     expect(form.wakesBlockedClients({ kind: 'list', name: Buffer.of(1) }, false)).to.equal(false);
+  });
+
+  it('reads and writes version 1 of origins, delivery histories and metadata deltas', () => {
+    const fixture = JSON.parse(
+      readFileSync(`${root}/spec/fixtures/stream-elements-v1.json`, 'utf8'),
+    );
+    const stored = (field: string): string => Buffer.from(fixture[field], 'hex').toString('latin1');
+    const last = createStreamId(3n, 4n);
+    const origin = { writer: 258, after: createStreamId(1n, 2n) };
+    const fields = [Buffer.from('f'), Buffer.from('v')];
+    const history = { startId: origin.after, ranges: [{ ...origin, last }] };
+    const group = { lastId: last, entriesRead: 1, history };
+    expect(form.decodeEntryOrigin(stored('entry'))).to.deep.equal(origin);
+    expect(form.decodeStreamEntry(stored('entry'))).to.deep.equal(fields);
+    expect(form.encodeStreamEntry(last, fields, origin)).to.equal(stored('entry'));
+    expect(form.decodeGroupState(stored('group'))).to.deep.equal(group);
+    expect(form.encodeGroupState(group)).to.equal(stored('group'));
+    expect(form.metadataDeltaName(258)).to.equal(stored('deltaName'));
+    const nextVersion = [...stored('group')].with(24, '\x02').join('');
+    expect(() => form.decodeGroupState(nextVersion)).to.throw('format of a later release');
   });
 
   it('rejects an element written in the format of a later release', () => {

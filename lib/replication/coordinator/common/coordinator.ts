@@ -217,9 +217,8 @@ export interface Coordinator {
   countSlotReplicas(slots: readonly number[], w: number): MaybePromise<readonly number[]>;
   owners(db: number, key: Buffer): readonly string[];
   /**
-   * Returns this node's index in the key's preference list. Owner 0 coordinates writes. Another
-   * owner does so only while all before it are unreachable, possibly because of a network
-   * partition.
+   * Returns a number that distinguishes this node from the key's other possible writers. The owners
+   * come first, with 0 for the preferred coordinator, followed by the other members.
    */
   preferenceIndex(db: number, key: Buffer): number;
   /** Implements DYN.EXPLAIN for the key, or for one of its elements if `element` is given. */

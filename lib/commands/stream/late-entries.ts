@@ -1,0 +1,111 @@
+/**
+ * Finds late entries: those behind a consumer group's last ID that are missing from its delivery
+ * history (rule: late stream entries).
+ *
+ * The result depends only on stored data. To avoid a scan for every read, a node remembers how far
+ * it has checked each group for as long as the stream stays cached.
+ */
+
+import type { Element } from '../../model/collections/ordering.ts';
+import type { RankIndex } from '../../model/collections/rank-index.ts';
+import { type DeliveryHistory, includedUpTo, wasDelivered } from './delivery-history.ts';
+import type { Stream } from './stream.ts';
+import { entryPrefix, entryWriter, type GroupState, stripPrefix } from './stream-format.ts';
+import { minStreamId, previousStreamId, type StreamId } from './stream-id.ts';
+
+/**
+ * No cached entry up to `id` is missing from `history`. This holds even if that history is rolled
+ * back or replaced, so checkpoints need no undo.
+ */
+interface Checkpoint {
+  readonly history: DeliveryHistory;
+  id: StreamId;
+}
+
+class Checkpoints {
+  readonly byGroup = new Map<string, Checkpoint>();
+  /** An upper bound on the checkpoints, so that an append need not visit each group. */
+  highestId = minStreamId;
+
+  rewindFor({ name, value }: Element): void {
+    const writer = entryWriter(value);
+    if (writer === undefined) return;
+    const id = stripPrefix(name, entryPrefix);
+    if (id > this.highestId) return;
+    for (const checkpoint of this.byGroup.values()) {
+      if (id <= checkpoint.id && !wasDelivered(checkpoint.history, writer, id))
+        checkpoint.id = previousStreamId(id) ?? minStreamId;
+    }
+  }
+}
+
+/** Keyed by the stream's name index, which is replaced whenever the stream is reloaded. */
+const checkpointsByIndex = new WeakMap<RankIndex, Checkpoints>();
+
+function checkpointsOf(stream: Stream): Checkpoints {
+  const index = stream.elements.ranked('name');
+  let checkpoints = checkpointsByIndex.get(index);
+  if (checkpoints === undefined) {
+    checkpoints = new Checkpoints();
+    checkpointsByIndex.set(index, checkpoints);
+    index.onAdd = checkpoints.rewindFor.bind(checkpoints);
+  }
+  return checkpoints;
+}
+
+/** Records that no entry up to `id` is missing from `history`. */
+export function setCheckpoint(
+  stream: Stream,
+  group: string,
+  history: DeliveryHistory,
+  id: StreamId,
+): void {
+  const checkpoints = checkpointsOf(stream);
+  const { byGroup } = checkpoints;
+  // Drop the checkpoints of deleted groups once they are the majority.
+  if (!byGroup.has(group) && byGroup.size > 2 * stream.groupCount) {
+    for (const name of byGroup.keys()) if (!stream.hasGroup(name)) byGroup.delete(name);
+  }
+  byGroup.set(group, { history, id });
+  if (id > checkpoints.highestId) checkpoints.highestId = id;
+}
+
+/** Returns the group's first `limit` late entries, in ID order. */
+export function findLateEntries(
+  stream: Stream,
+  group: string,
+  { history, lastId }: GroupState,
+  limit = Number.POSITIVE_INFINITY,
+): readonly Element[] {
+  if (history === undefined) return [];
+  const checkpoint = checkpointsOf(stream).byGroup.get(group);
+  let checked =
+    checkpoint === undefined
+      ? history.startId
+      : includedUpTo(history, checkpoint.history, checkpoint.id);
+  if (checked >= lastId) return [];
+  const late: Element[] = [];
+  for (const element of stream.entryElements({ from: checked, to: lastId })) {
+    const { name, value } = element;
+    const id = stripPrefix(name, entryPrefix);
+    const writer = entryWriter(value);
+    if (writer !== undefined && !wasDelivered(history, writer, id)) {
+      if (late.push(element) >= limit) break;
+    } else if (late.length === 0) checked = id;
+  }
+  setCheckpoint(stream, group, history, late.length === 0 ? lastId : checked);
+  return late;
+}
+
+/**
+ * Derives `entriesRead` from the entries that remain to be delivered. Redis' rules (group-lag.ts)
+ * assume that all entries up to the last ID have been read.
+ */
+export function withRecountedReads(
+  stream: Stream,
+  state: GroupState,
+  lateCount: number,
+): GroupState {
+  const unread = lateCount + stream.countAfter(state.lastId);
+  return { ...state, entriesRead: stream.stats.entriesAdded - unread };
+}
