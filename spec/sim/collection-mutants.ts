@@ -12,7 +12,7 @@ export const collectionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/transactions/key-elements.ts',
-        find: '{ vv: withDot(staged.vv, dot), siblings: [] }',
+        find: '{ vv: withDot(staged.vv, dot), siblings: tombstone ? [tombstone(dot)] : [] }',
         replace: '{ vv: [], siblings: [] }',
       },
     ],

@@ -3,6 +3,7 @@
 import { simulateAmnesia } from './amnesia.ts';
 import { simulateBootstrap } from './bootstrap.ts';
 import { simulateCarts } from './carts.ts';
+import { simulateCounters } from './counters.ts';
 import { simulateDatabases } from './databases.ts';
 import { simulateLinear } from './linear.ts';
 import {
@@ -28,6 +29,7 @@ const workloads = {
   amnesia: simulateAmnesia,
   bootstrap: simulateBootstrap,
   carts: simulateCarts,
+  counters: simulateCounters,
   databases: simulateDatabases,
   'multi-key': simulateMultiKey,
   overwrites: simulateOverwrites,

@@ -117,7 +117,7 @@ describe('a mixed-version ring', () => {
     ['the first member is upgraded', [old, old, old], 0],
     ['the second member is upgraded', [current, old, old], 1],
     ['the last member is upgraded', [current, current, old], 2],
-    ['a member is downgraded to version 0.2.0', [current, current, current], 0],
+    ['a member is downgraded to version 0.2.0', [current, current, old], 0],
   ];
   for (const [scenario, versions, index] of changes) {
     it(`keeps every acknowledged increment while ${scenario}`, async () => {

@@ -57,6 +57,7 @@ export interface WorkloadRingOptions {
   readonly delayMs?: number;
   readonly members?: number;
   readonly quorum?: string;
+  readonly directives?: Readonly<Record<string, string>>;
   /** If false, hints are disabled and anti-entropy is blocked until all faults have ended. */
   readonly hasHints?: boolean;
 }
@@ -73,7 +74,13 @@ export async function runWorkload(
   seed: number,
   name: string,
   scenario: Scenario,
-  { members = nodes, quorum = '3 2 2', hasHints = true, delayMs }: WorkloadRingOptions = {},
+  {
+    members = nodes,
+    quorum = '3 2 2',
+    hasHints = true,
+    delayMs,
+    directives,
+  }: WorkloadRingOptions = {},
 ): Promise<SimOutcome> {
   const random = randomStream(seed, name);
   const ring = new SimRing(seed, {
@@ -83,6 +90,7 @@ export async function runWorkload(
       ...{ partitions: '8', quorum },
       ...(!hasHints && { 'hint-quota-bytes': '0' }),
       appendfsync: random.chance(0.5) ? 'always' : 'everysec',
+      ...directives,
     },
     ...(random.chance(0.5) && { network: { delayMs: jitteryDelayMs } }),
     ...(delayMs !== undefined && { network: { delayMs: () => delayMs } }),

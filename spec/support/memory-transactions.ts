@@ -3,6 +3,7 @@
 import { emptyBytes } from '../../lib/base/bytes.ts';
 import type { MaybePromise } from '../../lib/base/maybe-promise.ts';
 import { andThen, Deferred } from '../../lib/base/maybe-promise.ts';
+import { singleNodeCounters } from '../../lib/model/causal/counter-writes.ts';
 import type { KeysCoordinator } from '../../lib/replication/coordinator/common/coordinator.ts';
 import { ErrorResult, runRequest } from '../../lib/replication/pipeline/execution.ts';
 import { TransactionRequest } from '../../lib/replication/pipeline/transaction-request.ts';
@@ -85,6 +86,7 @@ export class MemoryTransactions implements TransactionManager {
     const backend: TransactionBackend = {
       outside: data,
       locator,
+      counterContext: () => singleNodeCounters,
       limits: () => ({ maxStringBytes: 512 * 1024 * 1024, siblingLimit: 100 }),
       issueFlushTimestamp: (txn, dbs) => {
         txn.once(() => data.flush(dbs));

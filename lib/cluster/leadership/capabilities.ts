@@ -55,6 +55,7 @@ const capabilityNames = [
   // Makes `members_outdated` count the members that run 0.2.0.
   'version-0.3',
   'sloppy-writes',
+  'counters',
 ] as const;
 export type Capability = (typeof capabilityNames)[number];
 

@@ -1,9 +1,10 @@
 /** Hash commands. Each field is stored as one element of the collection. */
 
-import { fromMapKey, mapKey } from '../../base/bytes.ts';
+import { fromMapKey, fromMapKeyPooled, mapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { toHashableString } from '../../base/hashable.ts';
 import type { Element } from '../../model/collections/ordering.ts';
+import { counterType } from '../../model/counters/amounts.ts';
 import { fitsInt64, numberIfExact, parseInt64 } from '../../model/strings/integers.ts';
 import {
   addLongDoubles,
@@ -103,11 +104,11 @@ const hdel: ElementsHandler = (fields, call, args) => {
 const hincrby: ElementsHandler = (fields, call, args) => {
   const by = parseInt64Argument(argument(args, 3));
   const name = mapKey(argument(args, 2));
-  const value = parseInt64(fromMapKey(fields.get(name) ?? '0'));
+  const value = parseInt64(fromMapKeyPooled(fields.get(name) ?? '0'));
   if (value === undefined) throw new RedisError('ERR hash value is not an integer');
   const sum = value + by;
   if (!fitsInt64(sum)) throw new RedisError('ERR increment or decrement would overflow');
-  fields.set(name, sum.toString());
+  fields.set(name, sum.toString(), counterType.integer);
   notifyCollectionChanged(call, argument(args, 1), hashEvent('hincrby'), fields);
   return numberIfExact(sum);
 };
@@ -126,7 +127,7 @@ const hincrbyfloat: ElementsHandler = (fields, call, args) => {
   if (value === undefined) throw new RedisError('ERR hash value is not a float');
   const sum = formatLongDouble(addLongDoubles(value, by));
   if (sum === undefined) throw new RedisError('ERR increment would produce NaN or Infinity');
-  fields.set(name, sum);
+  fields.set(name, sum, counterType.float);
   notifyCollectionChanged(call, argument(args, 1), hashEvent('hincrbyfloat'), fields);
   return Buffer.from(sum);
 };

@@ -3,6 +3,7 @@
 import { mapKey } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { decodeScore, encodeScore } from '../../model/collections/scores.ts';
+import { counterType } from '../../model/counters/amounts.ts';
 import { DoubleReply, type Reply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { elementsToChange, notifyCollectionChanged } from '../collections/elements.ts';
@@ -68,6 +69,8 @@ function newScore(before: number | undefined, operand: number, flags: Flags): nu
 
 function add(members: KeyElements, call: CommandContext, key: Buffer, request: ZaddRequest): Reply {
   const { flags, additions } = request;
+  const isIncrement = flags.has('incr');
+  const type = isIncrement ? counterType.score : undefined;
   let added = 0;
   let updated = 0;
   let latest: number | undefined;
@@ -76,13 +79,12 @@ function add(members: KeyElements, call: CommandContext, key: Buffer, request: Z
     const before = value === undefined ? undefined : decodeScore(value);
     latest = newScore(before, operand, flags);
     if (latest === undefined) continue;
-    if (latest !== before) members.set(name, encodeScore(latest));
+    if (latest !== before) members.set(name, encodeScore(latest), type);
     // In a ring, write even an unchanged score, so that this ZADD wins over a concurrent removal.
-    else if (call.deps.cluster.isMultiNode) writeSilently(members, name, encodeScore(latest));
+    else if (call.deps.cluster.isMultiNode) writeSilently(members, name, encodeScore(latest), type);
     if (before === undefined) added += 1;
     else if (latest !== before) updated += 1;
   }
-  const isIncrement = flags.has('incr');
   if (added + updated > 0) {
     notifyCollectionChanged(call, key, sortedSetEvent(isIncrement ? 'zincr' : 'zadd'), members);
   }

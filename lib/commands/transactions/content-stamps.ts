@@ -9,6 +9,7 @@
  */
 
 import type { VersionVector } from '../../model/causal/version-vector.ts';
+import type { CounterType } from '../../model/counters/amounts.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 
 interface Stamp {
@@ -51,9 +52,10 @@ export function writeSilently(
   elements: KeyElements,
   name: string,
   value: string | undefined,
+  increment?: CounterType,
 ): string | undefined {
   const text = findStamp(elements);
-  const before = value === undefined ? elements.delete(name) : elements.set(name, value);
+  const before = value === undefined ? elements.delete(name) : elements.set(name, value, increment);
   if (text !== undefined) stamps.set(elements.pinSeen(), { text, size: elements.size });
   return before;
 }

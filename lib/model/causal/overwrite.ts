@@ -5,6 +5,8 @@
  * replace the stored bytes unchanged. If this node coordinates, the new bytes are derived from the
  * stored ones.
  */
+
+import { ByteReader, CodecError } from '../../base/byte-reader.ts';
 import {
   copyInto,
   maxU48,
@@ -15,23 +17,29 @@ import {
   writeTimestamp,
   writeVarint,
 } from '../../base/bytes.ts';
+import { readCounter } from '../counters/counter-codec.ts';
 import type { Timestamp } from './hybrid-clock.ts';
 import { siblingKind } from './record.ts';
-import { actorBytes, dotBytes, hasExpiry, readDot, recordFormat } from './record-codec.ts';
-import type { Actor, Dot } from './version-vector.ts';
+import {
+  actorBytes,
+  counterRecordFormat,
+  dotBytes,
+  hasExpiry,
+  hasOrder,
+  readDot,
+  recordFormat,
+} from './record-codec.ts';
+import { type Actor, type Dot, isTimestamp } from './version-vector.ts';
 
 /** Offset of the version vector, after the format byte and two single-byte varints. */
 const vectorAt = 3;
-/**
- * Records with more actors take the slow path, so that storage/replica/prune-candidates.ts sees
- * them.
- */
+/** Records with more actors are rare, and take the slow path. */
 const maxActors = 10;
 const expiringValue = siblingKind.value | hasExpiry;
 
 /**
  * If `incoming`, an encoded record from a peer, simply overwrites the record at offset `start` of
- * `stored`, returns the timestamp of its value. Otherwise returns 0, and both must be decoded and
+ * `stored`, returns the order of its value. Otherwise returns 0, and both must be decoded and
  * merged. `stored` is undefined if there is no local record.
  */
 export function overwriteTimestamp(
@@ -41,7 +49,8 @@ export function overwriteTimestamp(
 ): Timestamp {
   const actors = incoming[1] ?? 0;
   const siblingAt = vectorAt + actors * dotBytes;
-  const isSimple = incoming[0] === recordFormat && actors > 0 && actors <= maxActors;
+  const isKnown = incoming[0] === recordFormat || incoming[0] === counterRecordFormat;
+  const isSimple = isKnown && actors > 0 && actors <= maxActors;
   if (!isSimple || incoming[2] !== 1 || !endsInValue(incoming, siblingAt)) return 0;
   const storedActors = stored === undefined ? 0 : (stored[start + 1] ?? 0);
   // The vector starts at `vectorAt` only if the sibling count fits in one byte.
@@ -67,34 +76,63 @@ export function overwriteTimestamp(
     if (index === actorIndex && (timestamp > incomingTimestamp || timestamp <= storedTimestamp))
       return 0;
   }
-  return storedAt === storedEnd && actorIndex < actors ? timestamp : 0;
+  if (storedAt !== storedEnd || actorIndex >= actors) return 0;
+  const kindAt = siblingAt + 1 + timestampBytes;
+  if (!hasCounterOrder(incoming, kindAt)) return timestamp;
+  const order = readTimestamp(incoming, kindAt + 1);
+  return order !== timestamp && isTimestamp(order) ? order : 0;
+}
+
+function hasCounterOrder(record: Buffer, kindAt: number): boolean {
+  return record[0] === counterRecordFormat && ((record[kindAt] ?? 0) & hasOrder) !== 0;
 }
 
 /**
- * True if the sibling is a plain value, has no separate order timestamp, and extends to the end of
- * the buffer.
+ * True if the sibling is a value that extends to the end of the buffer. Only a counter may have a
+ * separate order timestamp.
  */
 function endsInValue(bytes: Buffer, siblingAt: number): boolean {
   const kindAt = siblingAt + 1 + timestampBytes;
   let at = kindAt + 1;
-  if (bytes[kindAt] === expiringValue) {
+  let kind = bytes[kindAt] ?? 0;
+  if (hasCounterOrder(bytes, kindAt)) {
+    kind -= hasOrder;
+    at += timestampBytes;
+  }
+  if (kind === expiringValue) {
     const expireAtMs = readTimestamp(bytes, at);
     if (!(expireAtMs > 0 && expireAtMs <= maxU48)) return false;
     at += timestampBytes;
-  } else if (bytes[kindAt] !== siblingKind.value) return false;
+  } else if (kind !== siblingKind.value) return false;
   let length = 0;
   for (let scale = 1; ; scale *= 128) {
     const byte = bytes[at];
     if (byte === undefined || scale >= 2 ** 35 || (byte === 0 && scale > 1)) return false;
     length += (byte & 127) * scale;
     at += 1;
-    if (byte < 128) return at + length === bytes.length;
+    if (byte >= 128) continue;
+    return bytes[0] === recordFormat
+      ? at + length === bytes.length
+      : endsInCounter(bytes, at + length);
+  }
+}
+
+function endsInCounter(bytes: Buffer, start: number): boolean {
+  if (start >= bytes.length) return false;
+  const reader = new ByteReader('a record', bytes, start);
+  try {
+    return readCounter(reader) !== undefined && reader.isAtEnd;
+  } catch (error) {
+    if (error instanceof CodecError) return false;
+    throw error;
   }
 }
 
 /** Returns the expiry time of an encoded single-value record, or 0 if it has none. */
 export function peekExpiry(record: Buffer): number {
   const kindAt = vectorAt + (record[1] ?? 0) * dotBytes + 1 + timestampBytes;
+  if (record[kindAt] === (expiringValue | hasOrder) && hasCounterOrder(record, kindAt))
+    return readTimestamp(record, kindAt + 1 + timestampBytes);
   return record[kindAt] === expiringValue ? readTimestamp(record, kindAt + 1) : 0;
 }
 
@@ -168,7 +206,7 @@ export function overwriteBytes(stored: Buffer, start: number, write: PlainWrite)
   );
 }
 
-/** Encodes a record in which the new value replaces all stored siblings. */
+/** Encodes a record in which the new value replaces all stored siblings, which have no counter. */
 export function writeOverwrite(
   target: Buffer,
   offset: number,

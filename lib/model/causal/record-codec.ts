@@ -2,17 +2,19 @@
  * The encoding of a record on disk and on the wire. It is canonical: equal records have equal bytes
  * and any other encoding is rejected, so records can be compared and hashed without decoding them.
  *
- *   u8      format version, 1
+ *   u8      format version: 2 if a sibling has a counter, otherwise 1
  *   varint  actors n, varint siblings m
  *   n times actor (6 bytes) | timestamp (7 bytes)                  the version vector
  *   m times varint index of its actor in the vector | timestamp (7) | u8 kind and flags
  *           | order (7) if it differs from the timestamp | expireAtMs (7) if not 0
  *           | varint length | bytes
+ *   m times counter (counters/counter-codec.ts), only in format 2
  *
  * Integers are big-endian, and varints are shortest-form LEB128. A typical record (one actor, one
  * sibling, no expiry) has 25 bytes of overhead. A plain GET needs only the winning sibling, which
  * `peekWinner` finds without allocating.
  */
+
 import { ByteReader, CodecError } from '../../base/byte-reader.ts';
 import {
   allocPooled,
@@ -26,9 +28,11 @@ import {
   writeU48,
   writeVarint,
 } from '../../base/bytes.ts';
+import { counterBytes, readCounter, writeCounter } from '../counters/counter-codec.ts';
 import type { Timestamp } from './hybrid-clock.ts';
 import {
   findRecordViolation,
+  hasCounter,
   type Record,
   type Sibling,
   type SiblingKind,
@@ -37,6 +41,7 @@ import {
 import type { Dot, VersionVector } from './version-vector.ts';
 
 export const recordFormat = 1;
+export const counterRecordFormat = 2;
 export const actorBytes = 6;
 export const dotBytes = actorBytes + timestampBytes;
 /**
@@ -51,7 +56,7 @@ const kinds: readonly (SiblingKind | undefined)[] = Array.from({ length: 64 }, (
 
 /** The sibling kind occupies the low six bits of its byte, and the flags occupy the high two. */
 export const kindMask = 63;
-const hasOrder = 64;
+export const hasOrder = 64;
 export const hasExpiry = 128;
 
 /** Returns the exact number of bytes that `writeRecord` will write. */
@@ -68,6 +73,7 @@ export function recordBytes({ vv, siblings }: Record): number {
     if (sibling.order !== sibling.dot.timestamp) total += timestampBytes;
     if (sibling.expireAtMs !== 0) total += timestampBytes;
   }
+  if (hasCounter(siblings)) for (const { counter } of siblings) total += counterBytes(counter);
   return total;
 }
 
@@ -79,11 +85,13 @@ export function encodeRecord(record: Record): Buffer {
 
 /** Encodes a record into `target`, copying its values. Returns the offset after the record. */
 export function writeRecord(target: Buffer, offset: number, { vv, siblings }: Record): number {
-  target[offset] = recordFormat;
+  const isCounter = hasCounter(siblings);
+  target[offset] = isCounter ? counterRecordFormat : recordFormat;
   let at = writeVarint(target, vv.length, offset + 1);
   at = writeVarint(target, siblings.length, at);
   at = writeDots(target, vv, at);
   for (const sibling of siblings) at = writeSibling(target, at, vv, sibling);
+  if (isCounter) for (const { counter } of siblings) at = writeCounter(target, at, counter);
   return at;
 }
 
@@ -117,6 +125,7 @@ export function decodeRecord(source: Buffer, start = 0, end: number = source.len
   const vv = readDots(reader, actors);
   const siblings = new Array<Sibling>(count);
   for (let at = 0; at < count; at += 1) siblings[at] = readSibling(reader, vv);
+  if (source[start] === counterRecordFormat) readCounters(reader, siblings);
   reader.expectEnd();
   const record = { vv, siblings };
   const violation = findRecordViolation(record);
@@ -171,7 +180,8 @@ export function newWinnerView(): WinnerView {
 
 /**
  * Finds the same sibling as `winningSibling` without decoding the record. Only the format byte is
- * validated, so the input must be a locally written record with a valid checksum.
+ * validated, so the input must be a locally written record with a valid checksum. The siblings of
+ * a counter are not added up, so a counter with several must be decoded to learn its value.
  */
 export function peekWinner(source: Buffer, start: number, into: WinnerView): WinnerView {
   checkFormat(byteAt(source, start));
@@ -356,6 +366,15 @@ function readSibling(reader: ByteReader, vv: VersionVector): Sibling {
   return { dot, order, kind, expireAtMs, bytes };
 }
 
+function readCounters(reader: ByteReader, siblings: Sibling[]): void {
+  for (let at = 0; at < siblings.length; at += 1) {
+    const { dot, order, kind, expireAtMs, bytes } = siblings[at] as Sibling;
+    const counter = readCounter(reader);
+    if (counter !== undefined) siblings[at] = { dot, order, kind, expireAtMs, bytes, counter };
+  }
+  if (!hasCounter(siblings)) throw reader.notCanonical();
+}
+
 function decodeKind(code: number): SiblingKind {
   const kind = kinds[code];
   if (kind !== undefined) return kind;
@@ -363,7 +382,7 @@ function decodeKind(code: number): SiblingKind {
 }
 
 function checkFormat(format: number): void {
-  if (format === recordFormat) return;
+  if (format === recordFormat || format === counterRecordFormat) return;
   throw new CodecError(`record format ${format} is not supported by this version`);
 }
 

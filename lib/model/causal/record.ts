@@ -19,6 +19,7 @@
 
 import { assert } from '../../base/assert.ts';
 import { maxU48 } from '../../base/bytes.ts';
+import type { Counter } from '../counters/counter.ts';
 import type { Timestamp } from './hybrid-clock.ts';
 import {
   compareDots,
@@ -46,14 +47,21 @@ export type SiblingKind = (typeof siblingKind)[keyof typeof siblingKind];
 export interface Sibling {
   readonly dot: Dot;
   /**
-   * Timestamp of the write that produced the value, used to rank siblings. EXPIRE, PERSIST and
-   * GETEX preserve it.
+   * Timestamp of the write that produced the value, used to rank siblings. EXPIRE, PERSIST,
+   * GETEX and the increments of a counter preserve it.
    */
   readonly order: Timestamp;
   readonly kind: SiblingKind;
   /** Expiry time in Unix milliseconds (a u48), or 0 for no expiry. */
   readonly expireAtMs: number;
   readonly bytes: Buffer;
+  /** Present on a value that was incremented, and on the values and tombstones that replace it. */
+  readonly counter?: Counter;
+}
+
+export function hasCounter(siblings: readonly Sibling[]): boolean {
+  for (const { counter } of siblings) if (counter !== undefined) return true;
+  return false;
 }
 
 /** The replicated state of a key or a collection element. A record without siblings is deleted. */
@@ -139,11 +147,17 @@ export function replaceSibling(record: Record, oldDot: Dot, sibling: Sibling): R
   });
 }
 
-/** Returns the version vector entries of the actors that no longer have a sibling in the record. */
-export function prunableDots(record: Record): VersionVector {
-  const { vv, siblings } = record;
-  if (overridesChunk(record)) return emptyVersionVector;
-  const actors = new Set(siblings.map(({ dot }) => dot.actor));
+/**
+ * Returns the version vector entries of the actors that no longer have a sibling in the record. An
+ * element must keep those of its key's `snapshots`, or their copy of it would reappear.
+ */
+export function prunableDots(
+  { vv, siblings }: Record,
+  snapshots: VersionVector = emptyVersionVector,
+): VersionVector {
+  const actors = new Set(
+    [...siblings.map(({ dot }) => dot), ...snapshots].map(({ actor }) => actor),
+  );
   return vv.filter(({ actor }) => !actors.has(actor));
 }
 
@@ -154,19 +168,11 @@ export function prunableDots(record: Record): VersionVector {
  */
 export function pruneDots(record: Record, prunable: VersionVector): Record {
   const vv = record.vv.filter((entry) => !coversDot(prunable, entry));
-  if (vv.length === record.vv.length || overridesChunk(record)) return record;
+  if (vv.length === record.vv.length) return record;
   return assertValid({
     vv,
     siblings: record.siblings.filter(({ dot }) => !coversDot(prunable, dot)),
   });
-}
-
-/**
- * True if this element record overrides a copy in a chunk. Its vector must not be pruned: the
- * vector identifies the superseded chunks, whose copy of the element would otherwise reappear.
- */
-function overridesChunk({ siblings }: Record): boolean {
-  return siblings.some(({ kind }) => kind === siblingKind.chunkOverride);
 }
 
 /** Describes how the record violates the invariant, or returns undefined if it is valid. */

@@ -1,13 +1,14 @@
 /**
  * Determines which sibling a reader sees. Siblings are ranked by (order, timestamp, actor), which
  * depends only on the record, so every node picks the same winner. Tombstones and expired values
- * compete too: if one wins, the key reads as missing.
+ * compete too: if one wins, the key reads as missing. The siblings of a counter are added up first.
  *
  * A collection beats every other kind, because its order does not reflect elements added later. If
  * the two sides of a network partition set different expiry times on a collection, the later expiry
  * wins.
  */
 
+import { mergeCounterSiblings } from './counter-merge.ts';
 import type { Timestamp } from './hybrid-clock.ts';
 import { emptyRecord, type Record, type Sibling, siblingKind } from './record.ts';
 import { compareDots } from './version-vector.ts';
@@ -29,7 +30,7 @@ function effectiveExpiry({ expireAtMs }: Sibling): number {
 
 export function winningSibling(siblings: readonly Sibling[]): Sibling | undefined {
   let best: Sibling | undefined;
-  for (const sibling of siblings) {
+  for (const sibling of mergeCounterSiblings(siblings)) {
     if (best === undefined || compareSiblings(sibling, best) > 0) best = sibling;
   }
   return best;
@@ -39,7 +40,17 @@ export function winningSibling(siblings: readonly Sibling[]): Sibling | undefine
 export function haveSameWinner(a: Record, b: Record): boolean {
   const [one, other] = [winningSibling(a.siblings), winningSibling(b.siblings)];
   if (one === undefined || other === undefined) return one === other;
-  return compareDots(one.dot, other.dot) === 0;
+  if (one.counter === undefined && other.counter === undefined)
+    return compareDots(one.dot, other.dot) === 0;
+  // Every sibling can affect the value of a counter.
+  return haveSameSiblings(a, b);
+}
+
+export function haveSameSiblings({ siblings: a }: Record, { siblings: b }: Record): boolean {
+  return (
+    a.length === b.length &&
+    a.every(({ dot }, at) => compareDots(dot, (b[at] as Sibling).dot) === 0)
+  );
 }
 
 /** True once the clock has reached `expireAtMs`. A value of 0 means no expiry. */
@@ -72,7 +83,7 @@ export function visibleSibling(record: Record, nowMs: number): Sibling | undefin
 
 /** Returns all live siblings, newest first, as DYN.GET reports them. */
 export function liveSiblings(record: Record, nowMs: number): readonly Sibling[] {
-  return record.siblings
+  return mergeCounterSiblings(record.siblings)
     .filter((sibling) => isLive(sibling, nowMs))
     .sort((a, b) => compareSiblings(b, a));
 }

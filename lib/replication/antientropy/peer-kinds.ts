@@ -23,4 +23,6 @@ export const antiEntropyKinds = {
    * Requests the keys and hashes of the records in a segment of a leaf, unless the segment matches.
    */
   leafSegment: 38,
+  /** Asks for the shares of a counter, and which of them the owner may still extend. */
+  shares: 39,
 } as const;

@@ -1,11 +1,16 @@
 /** Sends reaper requests to all owners of a set of records. Fails unless every owner responds. */
+
 import { RedisError } from '../../base/errors.ts';
 import type { PeerId } from '../../cluster/transport/transport.ts';
+import type { ShareReport } from '../../model/counters/folding.ts';
+import type { RecordKey } from '../../storage/records/record-key.ts';
 import { antiEntropyKinds } from './peer-kinds.ts';
 import type { ReaperDeps } from './reaper-deps.ts';
 import {
+  decodeShareReport,
   encodeLeafHashes,
   encodePurgeEntries,
+  encodeSharesRequest,
   type LeafHash,
   maxPurgeEntries,
   type PurgeEntry,
@@ -41,6 +46,13 @@ export class ReaperClient {
       encodeLeafHashes,
       runLocally,
     );
+  }
+
+  async shareReports(owners: readonly PeerId[], recordKey: RecordKey): Promise<ShareReport[]> {
+    const body = encodeSharesRequest(this.#deps.ring.version, recordKey);
+    const runLocally = (): Promise<Buffer> => this.#service.reportShares(recordKey);
+    const responses = await this.#callAll(owners, antiEntropyKinds.shares, body, runLocally);
+    return responses.map(decodeShareReport);
   }
 
   async #agreed<T>(

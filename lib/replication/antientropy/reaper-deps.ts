@@ -5,6 +5,7 @@ import type { BackgroundThrottle } from '../../base/runtime/admission-controller
 import type { System } from '../../base/runtime/interfaces.ts';
 import type { PeerId, Transport } from '../../cluster/transport/transport.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
+import type { Fold } from '../../model/counters/folding.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
@@ -44,6 +45,8 @@ export interface ReaperDeps {
    * stored in chunks.
    */
   elementVersions(recordKey: RecordKey): Promise<VersionVector>;
+  /** Runs a transaction that folds a counter's shares. */
+  foldCounter(recordKey: RecordKey, fold: Fold): Promise<void>;
   /** Throws a RedisError if `peer` is not a ring member. */
   requireMember(peer: PeerId): void;
   /**

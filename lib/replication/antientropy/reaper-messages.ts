@@ -9,13 +9,18 @@
  *   stillness      varint version -> bitmap of the slots for which data may still be in flight
  *   confirmLeaves  varint version | varint n | n times (varint leaf | hash)
  *                  -> n times u8: 1 = the leaf hash matches and its records are on disk
+ *   shares         varint version | varint length | storage key
+ *                  -> varint n | n times active actor (6) | counter (model/counters/counter-codec.ts)
  */
 
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
 import { addVersionVector, readVersionVector } from '../../model/causal/message-codec.ts';
+import { actorBytes } from '../../model/causal/record-codec.ts';
 import { emptyVersionVector, type VersionVector } from '../../model/causal/version-vector.ts';
+import { counterBytes, readCounter, writeCounter } from '../../model/counters/counter-codec.ts';
+import type { ShareReport } from '../../model/counters/folding.ts';
 import { type RecordKey, readRecordKey } from '../../storage/records/record-key.ts';
 import { leafCount } from './leaves.ts';
 import { readHash64, writeHash64 } from './sync-messages.ts';
@@ -104,6 +109,36 @@ export function decodeLeafHashes(body: Buffer): ReaperRequest<LeafHash> {
     if (leaf >= leafCount) throw reader.error('has an invalid leaf index');
     return { leaf, ...readHash64(reader) };
   });
+}
+
+export function encodeSharesRequest(version: number, { storageKey }: RecordKey): Buffer {
+  return new ByteWriter(entryBytes).varint(version).lengthPrefixed(storageKey).finish();
+}
+
+export function decodeSharesRequest(body: Buffer): ReaperRequest<RecordKey> {
+  const reader = new ByteReader('a request for shares', body);
+  const request = { version: reader.varint(), entries: [readRecordKey(reader)] };
+  reader.expectEnd();
+  return request;
+}
+
+export function encodeShareReport({ activeActors, counter }: ShareReport): Buffer {
+  const writer = new ByteWriter(entryBytes).varint(activeActors.length);
+  for (const actor of activeActors) writer.u48(actor);
+  return writer
+    .fill(counterBytes(counter), (target, at) => writeCounter(target, at, counter))
+    .finish();
+}
+
+export function decodeShareReport(body: Buffer): ShareReport {
+  const reader = new ByteReader('a share report', body);
+  const count = reader.varint();
+  reader.ensureAvailable(count * actorBytes);
+  const activeActors = Array.from({ length: count }, () => reader.u48());
+  const counter = readCounter(reader);
+  if (counter === undefined) throw reader.error('has no counter');
+  reader.expectEnd();
+  return { activeActors, counter };
 }
 
 function decodeEntries<T>(

@@ -6,20 +6,24 @@ import type { Hash64 } from '../../base/keyed-hash.ts';
 import { hash64Equals } from '../../base/keyed-hash.ts';
 import { noop } from '../../base/maybe-promise.ts';
 import type { PeerRequestHandler } from '../../cluster/transport/transport.ts';
-import { prunableDots } from '../../model/causal/record.ts';
+import { prunableDots, siblingKind } from '../../model/causal/record.ts';
 import {
   commonDots,
   emptyVersionVector,
   joinVectors,
   type VersionVector,
 } from '../../model/causal/version-vector.ts';
+import { winningSibling } from '../../model/causal/visibility.ts';
+import { emptyCounter } from '../../model/counters/counter.ts';
+import type { ShareReport } from '../../model/counters/folding.ts';
 import { deletedRecordsCounter, expiredRecordsCounter } from '../../storage/records/counters.ts';
 import { supersedes } from '../../storage/records/incoming.ts';
 import { activeSnapshotsInRow, storedCollectionKind } from '../../storage/records/meta-row.ts';
-import type { RecordKey } from '../../storage/records/record-key.ts';
+import { parentRecordKey, type RecordKey } from '../../storage/records/record-key.ts';
 import {
   isDeadRow,
   isSoleExpiringWrite,
+  readLocalActors,
   readRecord,
   versionVectorIn,
 } from '../../storage/records/stored-record.ts';
@@ -29,6 +33,8 @@ import {
   deadRecordActions,
   decodeLeafHashes,
   decodePurgeEntries,
+  decodeSharesRequest,
+  encodeShareReport,
   type LeafHash,
   type PurgeAction,
   type PurgeEntry,
@@ -70,6 +76,9 @@ export class ReaperService {
     this.#handle(antiEntropyKinds.purge, decodePurgeEntries, (entries) => this.purge(entries));
     this.#handle(antiEntropyKinds.recentStrays, decodePurgeEntries, () => this.recentStraySlots());
     this.#handle(antiEntropyKinds.strays, decodePurgeEntries, () => this.straySlots());
+    this.#handle(antiEntropyKinds.shares, decodeSharesRequest, ([recordKey]) =>
+      this.reportShares(recordKey as RecordKey),
+    );
     this.#handle(antiEntropyKinds.confirmLeaves, decodeLeafHashes, (leaves) =>
       this.confirmLeaves(leaves),
     );
@@ -118,8 +127,10 @@ export class ReaperService {
     before: VersionVector,
   ): Promise<PurgeCandidate | undefined> {
     if (this.#mayHaveElements(recordKey)) return undefined;
+    const snapshots = await this.#snapshotsOver(recordKey);
+    if (snapshots === undefined) return undefined;
     return this.#read(recordKey, (row) => {
-      const seen = commonDots(prunableDots(readRecord(row)), before);
+      const seen = commonDots(prunableDots(readRecord(row), snapshots), before);
       const candidate: PurgeCandidate = {
         low: 0,
         high: 0,
@@ -130,6 +141,27 @@ export class ReaperService {
       };
       return seen.length === 0 ? undefined : candidate;
     });
+  }
+
+  /** Returns the base snapshots of an element's key, or undefined if that key is unreadable. */
+  async #snapshotsOver(recordKey: RecordKey): Promise<VersionVector | undefined> {
+    if (!recordKey.isElement) return emptyVersionVector;
+    return this.#read(parentRecordKey(recordKey), activeSnapshotsInRow);
+  }
+
+  /** Returns an encoded `ShareReport`. */
+  async reportShares(recordKey: RecordKey): Promise<Buffer> {
+    const { actors } = this.#deps.replica;
+    const report = await this.#read(recordKey, (row): ShareReport => {
+      const values = readRecord(row).siblings.filter(
+        ({ kind }) => kind !== siblingKind.chunkOverride,
+      );
+      const counter = winningSibling(values)?.counter ?? emptyCounter;
+      if (recordKey.isElement) return { counter, activeActors: [actors.epoch] };
+      const local = readLocalActors(row);
+      return { counter, activeActors: actors.isValid(local.epoch) ? local.actors : [] };
+    });
+    return encodeShareReport(report ?? { counter: emptyCounter, activeActors: [] });
   }
 
   /**
@@ -254,9 +286,11 @@ export class ReaperService {
   async #holds(entry: PurgeEntry): Promise<boolean> {
     const { recordKey, action, seen } = entry;
     const past = seen ?? emptyVersionVector;
+    const snapshots = action === 'trim' ? await this.#snapshotsOver(recordKey) : emptyVersionVector;
+    if (snapshots === undefined) return false;
     const holds = await this.#read(recordKey, (row) => {
       if (action === 'trim')
-        return commonDots(prunableDots(readRecord(row)), past).length === past.length;
+        return commonDots(prunableDots(readRecord(row), snapshots), past).length === past.length;
       if (hash64Equals(this.hashRow(recordKey, row), entry)) return this.#isEligible(action, row);
       return action === 'leave' && supersedes(readRecord(row), past);
     });

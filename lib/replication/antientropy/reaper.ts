@@ -29,7 +29,7 @@
  * key's version vector covers them, so that none reappears in the next generation of the key.
  *
  * The preferred coordinator of each partition drives the protocol. A single node purges records
- * without it (storage/replica/sweeper.ts).
+ * without it (storage/replica/sweeper.ts), and uses it only for trimming.
  */
 
 import type { Timer } from '../../base/runtime/interfaces.ts';
@@ -39,6 +39,7 @@ import { type CleanupIndexKind, parseCleanupIndexKey } from '../../storage/engin
 import { parseRecordKey, type RecordKey } from '../../storage/records/record-key.ts';
 import { processCleanupEntry } from '../../storage/replica/cleanup-entry.ts';
 import { CleanupIndexReader } from '../../storage/replica/cleanup-index-reader.ts';
+import { CounterFolder } from './counter-folder.ts';
 import { antiEntropyKinds } from './peer-kinds.ts';
 import type { ReaperClient } from './reaper-client.ts';
 import type { ReaperDeps } from './reaper-deps.ts';
@@ -102,6 +103,7 @@ export class Reaper {
   readonly #deps: ReaperDeps;
   readonly #service: ReaperService;
   readonly #owners: ReaperClient;
+  readonly #folder: CounterFolder;
   #waiting = new Set<Batch>();
   #immediate: ImmediateBatch[] = [];
   /**
@@ -123,6 +125,7 @@ export class Reaper {
     this.#deps = deps;
     this.#service = service;
     this.#owners = owners;
+    this.#folder = new CounterFolder(deps, owners);
   }
 
   start(): void {
@@ -145,7 +148,7 @@ export class Reaper {
 
   async #round(): Promise<void> {
     const { ring, system } = this.#deps;
-    if (!ring.isHealthy || ring.holders.length === 1) return;
+    if (!ring.isHealthy) return;
     if (ring.version !== this.#version || ring.holders.join() !== this.#holders) this.#reset();
     try {
       // Retry the confirm requests that failed in the previous round.
@@ -158,6 +161,7 @@ export class Reaper {
       await this.#confirm(await this.#findTrimCandidates(), 1);
       await this.#purgeImmediate();
       await this.#purgeAfterGrace();
+      await this.#folder.foldDue(() => this.#recentStraySlots());
     } catch (error) {
       if (!isTransientError(error)) throw error;
       system.log.debug('tombstone purge postponed', { reason: error.message });
@@ -181,7 +185,7 @@ export class Reaper {
     this.#toRead = [];
     this.#candidates = new Map();
     replica.pruneCandidates.requeue();
-    const indexes = ['expired', 'deleted'] as const;
+    const indexes = ring.holders.length === 1 ? [] : (['expired', 'deleted'] as const);
     this.#due = new Map(
       indexes.map((name) => [name, new CleanupIndexReader(store, name, this.#revisitMs)]),
     );
@@ -236,6 +240,11 @@ export class Reaper {
     const found = await Promise.all(
       own.map(({ recordKey, vv }) => this.#service.findStaleActors(recordKey, vv)),
     );
+    for (const [at, record] of own.entries()) {
+      if (record.isCounter) this.#folder.add(record.recordKey);
+      // An owner may disagree, and no later write may come to queue the record again.
+      if (found[at] !== undefined) record.nextVv ??= record.vv;
+    }
     return found.filter((item) => item !== undefined);
   }
 
@@ -314,9 +323,7 @@ export class Reaper {
     const cutoffMs = system.clock.monotonicMs() - this.#deps.graceMs;
     const eligible = [...this.#waiting].filter(({ confirmedAtMs }) => confirmedAtMs <= cutoffMs);
     if (eligible.length === 0) return;
-    const blockedSlots = await this.#collectStraySlots(antiEntropyKinds.recentStrays, () =>
-      this.#service.recentStraySlots(),
-    );
+    const blockedSlots = await this.#recentStraySlots();
     for (const batch of this.#sorted(eligible)) {
       this.#waiting.delete(batch);
       const { entries } = decodePurgeEntries(batch.message);
@@ -362,6 +369,12 @@ export class Reaper {
       }
     }
     return sorted;
+  }
+
+  #recentStraySlots(): Promise<SlotSet> {
+    return this.#collectStraySlots(antiEntropyKinds.recentStrays, () =>
+      this.#service.recentStraySlots(),
+    );
   }
 
   /**

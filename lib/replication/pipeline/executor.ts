@@ -9,6 +9,7 @@ import { andThen, isPromise } from '../../base/maybe-promise.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import { sleepFor } from '../../base/runtime/interfaces.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import { distinctKeys } from '../../storage/records/record-key.ts';
 import type { ReplicaStore, StagedRow } from '../../storage/replica/record-store.ts';
 import type { MutationResult } from '../../storage/replica/replica.ts';
 import type { StagedRecord } from '../../storage/replica/staged-record.ts';
@@ -108,6 +109,8 @@ export class Executor {
     const { records } = this.#deps;
     if (request.access !== 'overwrite' || (batch !== undefined && this.#isStale(request)))
       return false;
+    // A number written on a fallback needs counter state (rule: counter merge).
+    if (batch?.hintTarget !== undefined) return false;
     let rows: StagedRow[] = [];
     for (const recordKey of request.recordKeys) {
       const value = request.plainValueAt(rows.length);
@@ -237,6 +240,10 @@ export class Executor {
     const { batch } = records;
     records.keepSpeculative(txn.view);
     if (!(request instanceof TransactionRequest)) {
+      // Deleting a collection may need the records of its counters.
+      const { missing, needsFullCollections } = txn.view;
+      request.recordKeys = distinctKeys([...request.recordKeys, ...missing]);
+      request.usesSummaries &&= !needsFullCollections;
       batch.defer(request);
       return;
     }

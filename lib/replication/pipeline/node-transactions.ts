@@ -2,6 +2,7 @@
 
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import { singleNodeCounters } from '../../model/causal/counter-writes.ts';
 import { slotOf } from '../../model/ring/slots.ts';
 import type { KeyLocator } from '../../storage/records/record-key.ts';
 import type { Coordinator, KeysCoordinator } from '../coordinator/common/coordinator.ts';
@@ -9,6 +10,7 @@ import type { OperationSettings } from '../coordinator/common/deps.ts';
 import { defaultPolicy } from '../coordinator/common/quorum-policy.ts';
 import { chooseFlushTimestamp } from '../coordinator/ring-flush.ts';
 import type { ReplicationComponents } from '../coordinator/ring-reader.ts';
+import { watchCounterContexts } from '../transactions/counter-contexts.ts';
 import type {
   DatabaseKey,
   Transaction,
@@ -81,6 +83,7 @@ export function createSingleNodeBackend(
     outside,
     locator,
     limits: () => settings().limits,
+    counterContext: () => singleNodeCounters,
     issueFlushTimestamp: () => replica.dotSource.clock.tick(system.clock.wallMs()),
   };
 }
@@ -94,6 +97,7 @@ export function createRingBackend(
     outside,
     locator,
     limits: () => settings().limits,
+    counterContext: watchCounterContexts(ring, leadership, system.clock),
     // The timestamp must be above every member's, and above any write that was read.
     issueFlushTimestamp: (txn, dbs, read) => {
       const newest = txn.once(() => chooseFlushTimestamp(deps, dbs));

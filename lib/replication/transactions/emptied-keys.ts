@@ -12,7 +12,12 @@ import {
   type Record,
   siblingKind,
 } from '../../model/causal/record.ts';
-import { type Actor, coversDot, joinVectors } from '../../model/causal/version-vector.ts';
+import {
+  type Actor,
+  coversDot,
+  joinVectors,
+  type VersionVector,
+} from '../../model/causal/version-vector.ts';
 import { snapshotActor } from '../../storage/records/base-snapshots.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { StagedRecord } from '../../storage/replica/staged-record.ts';
@@ -30,7 +35,7 @@ export interface KeyOwnersView {
 }
 
 /** Up to this many elements can be removed individually without delaying other clients. */
-const maxIndividualRemovals = 1000;
+export const maxIndividualRemovals = 1000;
 
 /**
  * True if one tombstone covering all seen elements may replace `count` individual removals.
@@ -63,11 +68,16 @@ export function createOwnElementsTombstone(
   const { seen, snapshots } = meta.collection;
   if (snapshots.some(({ actor }) => !isOf(own, actor))) return undefined;
   const owned = seen.filter(({ actor }) => isOf(own, actor));
+  return createKeyTombstone(meta, owned);
+}
+
+/** Returns a tombstone that supersedes the key and only those element writes that `covered` has. */
+export function createKeyTombstone(meta: StagedRecord, covered: VersionVector): Record {
   const tombstone = {
     ...plainSibling(meta.issue(meta.vv), emptyBytes),
     kind: siblingKind.tombstone,
   };
-  return putCoveringAll({ vv: joinVectors(meta.vv, owned) }, tombstone);
+  return putCoveringAll({ vv: joinVectors(meta.vv, covered) }, tombstone);
 }
 
 function isOf(own: Actor, actor: Actor): boolean {

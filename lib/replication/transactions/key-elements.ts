@@ -11,11 +11,20 @@ import { fromMapKeyPooled } from '../../base/bytes.ts';
 import { RedisError, wrongType } from '../../base/errors.ts';
 import { toHashableString } from '../../base/hashable.ts';
 import { heartbeatMinItems } from '../../base/heartbeat-thresholds.ts';
+import { noop } from '../../base/maybe-promise.ts';
 import type { Random } from '../../base/runtime/interfaces.ts';
+import {
+  asFolded,
+  asIncrement,
+  asOverwrite,
+  type CounterContext,
+  counterTombstone,
+} from '../../model/causal/counter-writes.ts';
 import {
   plainSibling,
   putCoveringAll,
   type Record,
+  type Sibling,
   siblingKind,
 } from '../../model/causal/record.ts';
 import {
@@ -33,6 +42,8 @@ import { Elements } from '../../model/collections/elements.ts';
 import { type CopyDestination, ElementsCopy } from '../../model/collections/elements-copy.ts';
 import type { Element, ElementOrder } from '../../model/collections/ordering.ts';
 import type { RankIndex } from '../../model/collections/rank-index.ts';
+import { type CounterType, parseAmount } from '../../model/counters/amounts.ts';
+import type { Fold } from '../../model/counters/folding.ts';
 import { chunkKey, type ElementKind, elementKinds } from '../../storage/engine/element-keys.ts';
 import { encodeCollectionMeta, snapshotActor } from '../../storage/records/base-snapshots.ts';
 import {
@@ -57,9 +68,12 @@ import {
   type PurgeWatermark,
 } from '../../storage/replica/collections/watermark.ts';
 import type { StagedRecord } from '../../storage/replica/staged-record.ts';
+import { counterTypeOf, previousElementSibling } from './element-counters.ts';
 import {
+  createKeyTombstone,
   createOwnElementsTombstone,
   type KeyOwnersView,
+  maxIndividualRemovals,
   maySupersedeAllElements,
 } from './emptied-keys.ts';
 import { dropEmptyWinningCollection } from './reconcile.ts';
@@ -84,6 +98,7 @@ export interface TransactionChanges {
   change(staged: StagedRecord, record: Record, undo?: () => void): void;
   deleteKey(db: number, key: Buffer): void;
   heartbeat(): void;
+  counterContext(recordKey: RecordKey): CounterContext;
   /** Returns undefined on a single node. */
   ringOwners(): KeyOwnersView | undefined;
   /** Records a pop. `remove` must do nothing except remove these elements. */
@@ -232,18 +247,61 @@ export class KeyElements {
     return own[0] === shown ? own : [shown, ...own];
   }
 
-  /** Returns the previous value, or undefined if the element is new. */
-  set(name: string, value: string): string | undefined {
-    return this.#known === undefined ? this.#write(name, value) : this.#put(name, value, false);
+  /**
+   * Returns the previous value, or undefined if the element is new. With `increment`, the difference
+   * from the previous value adds to concurrent increments instead of replacing them.
+   */
+  set(name: string, value: string, increment?: CounterType): string | undefined {
+    return this.#known === undefined
+      ? this.#write(name, value, increment)
+      : this.#put(name, value, false, increment);
   }
 
-  #write(name: string, value: string): string | undefined {
+  #write(name: string, value: string, increment: CounterType | undefined): string | undefined {
     assert(this.#isLive(), 'an element can only be written by name if its key is live');
     const staged = this.#changes.openElement(this.#recordKeyOf(name));
     const before = visibleElementValue(this.#meta.vv, staged.record);
-    const sibling = plainSibling(staged.issue(staged.vv), fromMapKeyPooled(value));
+    const sibling = this.#newSibling(staged, staged.issue(staged.vv), name, value, increment);
     this.#changes.change(staged, putCoveringAll(staged, sibling));
     return before;
+  }
+
+  #newSibling(
+    staged: StagedRecord,
+    dot: Dot,
+    name: string,
+    value: string,
+    increment: CounterType | undefined,
+  ): Sibling {
+    const next = plainSibling(dot, fromMapKeyPooled(value));
+    const type = increment ?? counterTypeOf(this.kind);
+    if (type === undefined) return next;
+    const context = this.#changes.counterContext(staged.recordKey);
+    const needsPrevious = staged.mayHaveCounter || (increment !== undefined && context.isEnabled());
+    const previous = needsPrevious ? this.#previous(staged, name) : undefined;
+    return increment === undefined
+      ? asOverwrite(next, previous, type, staged.nowMs, context)
+      : asIncrement(next, previous, type, staged.nowMs, context);
+  }
+
+  #previous({ record }: StagedRecord, name: string): Sibling | undefined {
+    const versions = this.#known ?? { snapshots: emptyVersionVector, cleared: this.#meta.vv };
+    const shown = versions.snapshots.length === 0 ? undefined : this.get(name);
+    return previousElementSibling(record, versions, shown);
+  }
+
+  /** Rewrites a counter in less space, without changing its value. */
+  foldCounter(name: string, fold: Fold): void {
+    if (!this.has(name)) return;
+    const staged = this.#changes.openElement(this.#recordKeyOf(name));
+    const parts = staged.record.siblings.filter(({ kind }) => kind !== siblingKind.chunkOverride);
+    const previous = this.#previous(staged, name);
+    const folded = previous && asFolded(previous, parts.length, fold);
+    if (folded === undefined) return;
+    const collection = this.#collection();
+    const record = overrideSnapshotElement(staged, collection, true, (dot) => ({ ...folded, dot }));
+    const overwriteDot = collection.snapshots.length === 0 ? record.siblings[0]?.dot : undefined;
+    this.#change(staged, record, overwriteDot, noop);
   }
 
   /** Like `set`, for a newly generated name, which needs no lookup. */
@@ -251,17 +309,18 @@ export class KeyElements {
     this.#put(name, value, true);
   }
 
-  #put(name: string, value: string, isNew: boolean): string | undefined {
+  #put(name: string, value: string, isNew: boolean, increment?: CounterType): string | undefined {
     if (!this.#isLive() || this.#isLiveButEmpty()) this.#startGeneration();
     const summary = this.#summary();
     const collection = summary === undefined ? this.#full() : this.#collection();
     const staged = this.#changes.openElement(this.#recordKeyOf(name, isNew));
-    const bytes = fromMapKeyPooled(value);
     const dot = collection.snapshots.length === 0 ? staged.issue(staged.vv) : undefined;
     const record =
       dot === undefined
-        ? overrideSnapshotElement(staged, collection, !isNew && this.has(name), bytes)
-        : putCoveringAll(staged, plainSibling(dot, bytes));
+        ? overrideSnapshotElement(staged, collection, !isNew && this.has(name), (issued) =>
+            this.#newSibling(staged, issued, name, value, increment),
+          )
+        : putCoveringAll(staged, this.#newSibling(staged, dot, name, value, increment));
     if (summary !== undefined) {
       const old = isNew ? undefined : this.#getEvicted(summary, name);
       collection.summary = summaryWithElement(summary, name, value, old === undefined);
@@ -288,20 +347,72 @@ export class KeyElements {
     const staged = this.#changes.openElement(this.#recordKeyOf(name));
     const collection = this.#collection();
     const dot = collection.snapshots.length === 0 ? staged.issue(staged.vv) : undefined;
+    const isContended = this.#mayMissIncrements();
+    const removed =
+      isContended || staged.mayHaveCounter ? this.#countable(staged, name) : undefined;
+    const tombstone = removed && ((issued: Dot): Sibling => counterTombstone(issued, removed));
     const record =
       dot === undefined
-        ? overrideSnapshotElement(staged, collection, true, undefined)
-        : { vv: withDot(staged.vv, dot), siblings: [] };
+        ? overrideSnapshotElement(staged, collection, true, tombstone)
+        : { vv: withDot(staged.vv, dot), siblings: tombstone ? [tombstone(dot)] : [] };
     const before = elements.take(name) as Element;
     const { deadUpTo } = collection.watermark;
     this.#change(staged, record, dot, () => elements.putBack(before));
-    if (elements.size === 0) this.#endEmptied();
-    else if (collection.watermark.deadUpTo > deadUpTo) this.#coverGone(collection.watermark);
+    if (elements.size === 0) this.#endEmptied(isContended || removed !== undefined);
+    else if (!isContended && collection.watermark.deadUpTo > deadUpTo)
+      this.#coverGone(collection.watermark);
     return before.value;
   }
 
-  #endEmptied(): void {
+  /** True if an unreachable owner may be incrementing the elements. */
+  #mayMissIncrements(): boolean {
+    if (counterTypeOf(this.kind) === undefined) return false;
+    const { recordKey } = this.#meta;
+    const context = this.#changes.counterContext(recordKey);
+    if (!context.isInOutage() || !context.isEnabled()) return false;
+    return this.#changes.ringOwners()?.areAllUp(recordKey) === false;
+  }
+
+  /** Returns the element's sibling if it is a counter, or a number that could become one. */
+  #countable(staged: StagedRecord, name: string): Sibling | undefined {
+    const type = counterTypeOf(this.kind);
+    const sibling = this.#previous(staged, name);
+    if (type === undefined || sibling === undefined) return undefined;
+    return (sibling.counter ?? parseAmount(type, sibling.bytes)) === undefined
+      ? undefined
+      : sibling;
+  }
+
+  /**
+   * Runs `deleteKey`, which must supersede all elements. If an unreachable owner may be incrementing
+   * them, they then get tombstones, so that only the concurrent increments survive.
+   */
+  cancelCountersAfter<T>(deleteKey: () => T): T {
+    if (!this.#mayMissIncrements() || this.size > maxIndividualRemovals) return deleteKey();
+    const type = counterTypeOf(this.kind) as CounterType;
+    const removals = [...this]
+      .filter(({ value }) => parseAmount(type, fromMapKeyPooled(value)) !== undefined)
+      .map(({ name }) => {
+        const staged = this.#changes.openElement(this.#recordKeyOf(name));
+        return { staged, removed: this.#previous(staged, name) };
+      });
+    const result = deleteKey();
+    if (this.#isLive()) return result;
+    for (const { staged, removed } of removals) {
+      const tombstone = removed && counterTombstone(staged.issue(staged.vv), removed);
+      if (tombstone) this.#change(staged, putCoveringAll(staged, tombstone), undefined, noop);
+    }
+    return result;
+  }
+
+  /** With `keepsTombstones`, the key's tombstone does not cover those of its counters. */
+  #endEmptied(keepsTombstones: boolean): void {
     const owners = this.#changes.ringOwners();
+    const { size, snapshots } = this.#collection();
+    if (keepsTombstones && owners !== undefined && size + snapshots.length === 0) {
+      this.#changes.change(this.#meta, createKeyTombstone(this.#meta, emptyVersionVector));
+      return;
+    }
     if (owners === undefined || maySupersedeAllElements(this.#meta, owners, 1)) {
       this.#clear();
       return;
@@ -408,7 +519,7 @@ export class KeyElements {
     const { recordKey } = staged;
     const { seen, watermark } = collection;
     collection.markSeen(record.vv);
-    const isRemoved = record.siblings.length === 0;
+    const isRemoved = record.siblings[0]?.kind !== siblingKind.value;
     // There is nothing to purge before the first removal, so tracking starts there.
     if (overwriteDot !== undefined && (isRemoved || watermark !== noWatermark)) {
       const { dots } = staged;

@@ -5,16 +5,18 @@
  * `chunkOverride` marker sibling, next to the new value or in place of the removed one. Other element
  * records are purged as usual.
  */
+
 import { emptyBytes } from '../../base/bytes.ts';
 import {
   plainSibling,
   putSibling,
   type Record,
-  type SiblingKind,
+  type Sibling,
   siblingKind,
 } from '../../model/causal/record.ts';
 import {
   coversDot,
+  type Dot,
   emptyVersionVector,
   joinVectors,
   type VersionVector,
@@ -29,23 +31,23 @@ export interface SnapshotVersions {
 }
 
 /**
- * Returns the element's new record. `exists` is true if the element is currently visible. An
- * undefined `value` removes it.
+ * Returns the element's new record. `exists` is true if the element is currently visible. Without
+ * `createSibling`, it is removed.
  */
 export function overrideSnapshotElement(
   staged: StagedRecord,
   { snapshots, cleared }: SnapshotVersions,
   exists: boolean,
-  value: Buffer | undefined,
+  createSibling: ((dot: Dot) => Sibling) | undefined,
 ): Record {
   let record: Record = { vv: joinVectors(staged.vv, snapshots), siblings: [] };
-  const add = (kind: SiblingKind, bytes: Buffer): void => {
-    const sibling = { ...plainSibling(staged.issue(record.vv), bytes), kind };
-    record = putSibling(record, emptyVersionVector, sibling);
+  const add = (create: (dot: Dot) => Sibling): void => {
+    record = putSibling(record, emptyVersionVector, create(staged.issue(record.vv)));
   };
   const isChunked = isInChunk(staged.record, { snapshots, cleared }, exists);
-  if (isChunked) add(siblingKind.chunkOverride, emptyBytes);
-  if (value !== undefined) add(siblingKind.value, value);
+  if (isChunked)
+    add((dot) => ({ ...plainSibling(dot, emptyBytes), kind: siblingKind.chunkOverride }));
+  if (createSibling !== undefined) add(createSibling);
   else if (!isChunked) return { ...record, vv: withDot(record.vv, staged.issue(record.vv)) };
   return record;
 }

@@ -1,7 +1,9 @@
 /** One attempt at a transaction, as seen by the transaction body. */
 
 import type { MaybePromise } from '../../base/maybe-promise.ts';
+import type { Fold } from '../../model/counters/folding.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
+import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { StagedRecord } from '../../storage/replica/staged-record.ts';
 import type { Coordinator } from '../coordinator/common/coordinator.ts';
 import type { KeyElements } from './key-elements.ts';
@@ -73,6 +75,10 @@ export class TransactionAttempt implements Transaction {
 
   reconcile(db: number, key: Buffer): void {
     this.view.revive(db, key);
+  }
+
+  foldCounter(recordKey: RecordKey, fold: Fold): void {
+    this.view.foldCounter(recordKey, fold);
   }
 
   heartbeat(steps?: number): void {

@@ -1,5 +1,6 @@
 /** The data source beneath a transaction's view: either a single node or a ring. */
 
+import type { CounterContext } from '../../model/causal/counter-writes.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 import type { KeyLocator, RecordKey } from '../../storage/records/record-key.ts';
@@ -13,6 +14,7 @@ export interface TransactionBackend {
   readonly outside: Coordinator;
   readonly locator: KeyLocator;
   limits(): UpdateLimits;
+  counterContext(slot: number): CounterContext;
   /**
    * Returns a timestamp for flushing `dbs`. The flush takes effect at commit and hides all records
    * in `read`.

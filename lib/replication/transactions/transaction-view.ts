@@ -8,19 +8,26 @@
  */
 
 import { appendItem, mapDefined } from '../../base/arrays.ts';
-import { maxBorrowedBytes, pooledCopy, sameBytes } from '../../base/bytes.ts';
+import { mapKey, maxBorrowedBytes, pooledCopy, sameBytes } from '../../base/bytes.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
+import type { CounterContext } from '../../model/causal/counter-writes.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import { plainSibling, type Record, siblingKind } from '../../model/causal/record.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 import { visibleSibling } from '../../model/causal/visibility.ts';
+import type { Fold } from '../../model/counters/folding.ts';
 import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import {
   type Element,
   type ElementKind,
   elementKindOf,
+  parseElementKey,
 } from '../../storage/engine/element-keys.ts';
-import { chunkRecordKey, type RecordKey } from '../../storage/records/record-key.ts';
+import {
+  chunkRecordKey,
+  parentRecordKey,
+  type RecordKey,
+} from '../../storage/records/record-key.ts';
 import type { MutationResult } from '../../storage/replica/replica.ts';
 import type { StagedRecord } from '../../storage/replica/staged-record.ts';
 import type {
@@ -36,7 +43,7 @@ import type {
   WriteOptions,
 } from '../coordinator/common/coordinator.ts';
 import type { Quorum } from '../coordinator/common/quorum-policy.ts';
-import { executePut, executeUpdate } from '../coordinator/common/update-core.ts';
+import { executeFold, executePut, executeUpdate } from '../coordinator/common/update-core.ts';
 import { DatabaseView } from './database-view.ts';
 import type { KeyOwnersView } from './emptied-keys.ts';
 import { KeyElements, type PoppedElements, type TransactionChanges } from './key-elements.ts';
@@ -189,6 +196,19 @@ export class TransactionView implements Coordinator, TransactionChanges {
     else if (reconciliation !== undefined) this.change(staged, reconciliation);
   }
 
+  foldCounter(recordKey: RecordKey, fold: Fold): void {
+    if (recordKey.isElement) {
+      const { db, key } = parentRecordKey(recordKey);
+      const { kind, name } = parseElementKey(recordKey.storageKey);
+      const elements = this.anyElements(db, key);
+      if (elements?.kind === kind) elements.foldCounter(mapKey(name), fold);
+      return;
+    }
+    const staged = this.openRecord(recordKey);
+    const record = executeFold(staged, fold);
+    if (record !== undefined) this.change(staged, record);
+  }
+
   quorum(db: number): Quorum {
     return this.#backend.outside.quorum(db);
   }
@@ -227,9 +247,18 @@ export class TransactionView implements Coordinator, TransactionChanges {
     const { recordKey } = staged;
     if (survivingCollection(staged) !== undefined) this.revive(recordKey.db, recordKey.key);
     const isCreation = options?.detectsCreation === true && staged.visibleSibling === undefined;
-    const result = this.#update(staged, update, options);
+    const deleted = this.#collectionDeletedInOutage(staged, update);
+    const result =
+      deleted === undefined
+        ? this.#update(staged, update, options)
+        : deleted.cancelCountersAfter(this.#update.bind(this, staged, update, options));
     if (update.kind === 'expire' && result.after === undefined) this.needsOwner = true;
     return isCreation ? { ...result, isCreation } : result;
+  }
+
+  #collectionDeletedInOutage({ recordKey }: StagedRecord, update: Update): KeyElements | undefined {
+    if (update.kind !== 'delete' || !this.counterContext(recordKey).isInOutage()) return undefined;
+    return this.anyElements(recordKey.db, recordKey.key);
   }
 
   #update(staged: StagedRecord, update: Update, options: WriteOptions | undefined): UpdateResult {
@@ -237,7 +266,8 @@ export class TransactionView implements Coordinator, TransactionChanges {
     const patch = toStringPatch(update, staged, limits);
     if (patch === undefined) {
       const context = options?.context && this.#contextOf(staged, options.context);
-      const result = this.apply(staged, executeUpdate(staged, update, limits, context));
+      const counters = this.counterContext(staged.recordKey);
+      const result = this.apply(staged, executeUpdate(staged, update, limits, context, counters));
       const { before } = result;
       if (before === undefined || this.#patched?.has(before.bytes) !== true) return result;
       return { ...result, before: { ...before, bytes: pooledCopy(before.bytes) } };
@@ -259,6 +289,7 @@ export class TransactionView implements Coordinator, TransactionChanges {
       staged,
       { ...request, context },
       this.#backend.limits().siblingLimit,
+      this.counterContext(staged.recordKey),
     );
     // W nodes must hold what the client has seen, even if this changes nothing.
     const isKept = decision.record === undefined && staged.vv.length > 0;
@@ -423,6 +454,10 @@ export class TransactionView implements Coordinator, TransactionChanges {
 
   heartbeat(steps?: number): void {
     this.#backend.heartbeat?.(steps);
+  }
+
+  counterContext({ slot }: RecordKey): CounterContext {
+    return this.#backend.counterContext(slot);
   }
 
   ringOwners(): KeyOwnersView | undefined {

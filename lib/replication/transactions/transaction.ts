@@ -12,6 +12,7 @@ import { mapKey } from '../../base/bytes.ts';
 import { toHashableString } from '../../base/hashable.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { Dot } from '../../model/causal/version-vector.ts';
+import type { Fold } from '../../model/counters/folding.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { PointLookupMode } from '../../storage/replica/point-lookup.ts';
@@ -46,6 +47,8 @@ export interface Transaction {
   preload(db: number, keys: readonly Buffer[]): void;
   /** Reconciles a key with its elements after concurrent changes (reconcile.ts). */
   reconcile(db: number, key: Buffer): void;
+  /** Folds the retired shares of a string or element (rule: counter folding). */
+  foldCounter(recordKey: RecordKey, fold: Fold): void;
   /** The wall-clock time, which is constant throughout the transaction. */
   readonly nowMs: number;
   /**

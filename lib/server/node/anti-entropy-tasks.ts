@@ -31,13 +31,16 @@ import {
   syncRecordWithPeer,
 } from '../../replication/coordinator/writes/record-repair.ts';
 import { diskUnverifiedMessage } from '../../replication/handoff/node-rebuild.ts';
+import type { TransactionManager } from '../../replication/transactions/transaction.ts';
 import type { Store } from '../../storage/engine/store.ts';
+import { parentRecordKey } from '../../storage/records/record-key.ts';
 import type { DeadElementCleaner } from '../../storage/replica/dead-element-cleaner.ts';
 import type { PagedRecord } from '../../storage/replica/record-pages.ts';
 
 export interface AntiEntropyTasksOptions {
   readonly trees: MerkleTrees;
   readonly dead: DeadElementCleaner;
+  readonly transactions: TransactionManager;
   /** Throws a `RedisError` if requests from this peer must be rejected. */
   checkPeer(peer: PeerId): void;
   /** See `AntiEntropySchedulerOptions`. */
@@ -93,6 +96,12 @@ export class AntiEntropyTasks {
       ring: createReaperRing(ring, options),
       isEmpty: (recordKey) => dead.cleanKey(recordKey),
       elementVersions: (recordKey) => dead.elementVersionVector(recordKey),
+      foldCounter: async (recordKey, fold) => {
+        const { db, key } = recordKey.isElement ? parentRecordKey(recordKey) : recordKey;
+        await options.transactions.run({ keys: [{ db, key }] }, (txn) =>
+          txn.foldCounter(recordKey, fold),
+        );
+      },
       graceMs: maxMessageEffectMs,
       recentStraySlots: async (sinceMs) => {
         return options.heldNoUnownedRecordsSince(sinceMs) ? hints.slotsSince(sinceMs) : allSlots;

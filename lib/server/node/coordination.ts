@@ -140,6 +140,7 @@ export class Coordination {
     this.antiEntropy = new AntiEntropyTasks(components, {
       trees: deps.trees,
       dead: deps.sweeper.deadElements,
+      transactions: this.operations.transactions,
       checkPeer: (peer) => this.servingGuard.check(peer, 'read'),
       mayBeOld: () => this.#movement.mayHaveStaleDisk,
       isLayoutStable: () => !topology.isChanging && !ring.isDisputed,

@@ -2,6 +2,7 @@
  * Lazily decoded views of a stored record. A plain SET needs only the version vector, and comparing
  * replicas needs only the causal state, so neither decodes the values.
  */
+
 import { allocPooled, copyUnlessLarge, view } from '../../base/bytes.ts';
 import type { HybridClock, Timestamp } from '../../model/causal/hybrid-clock.ts';
 import { emptyRecord, type Record } from '../../model/causal/record.ts';
@@ -33,6 +34,8 @@ export interface CurrentRecord {
   readonly record: Record;
   /** For a collection, the version vector of all element writes that this replica has seen. */
   readonly elements: VersionVector;
+  /** False if no sibling has a counter, which is known without decoding the record. */
+  readonly mayHaveCounter?: boolean;
   /** Allocates the dot for a write with causal context `context`. Call at most once per write. */
   issue(context: VersionVector): Dot;
 }

@@ -2,15 +2,16 @@
  * Merges records received from peers into local records without creating a new dot. Incoming
  * records use borrowed buffers, and are copied only if the local row must first be read from disk.
  */
+
 import { ownedCopy } from '../../base/bytes.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { mergeRecords, type Record } from '../../model/causal/record.ts';
 import {
-  compareDots,
   compareVersions,
   coversDot,
   type VersionVector,
 } from '../../model/causal/version-vector.ts';
+import { haveSameSiblings } from '../../model/causal/visibility.ts';
 
 /**
  * Runs `use`, which must call `take` once. A synchronous call gets the borrowed record; a later
@@ -64,11 +65,5 @@ export function supersedes({ vv, siblings }: Record, local: VersionVector): bool
  */
 export function mergedRecordForReply(incoming: Record, local: Record): Record {
   const { siblings } = incoming;
-  const same =
-    local.siblings.length === siblings.length &&
-    local.siblings.every(({ dot }, index) => {
-      const other = siblings[index];
-      return other !== undefined && compareDots(dot, other.dot) === 0;
-    });
-  return same ? { vv: local.vv, siblings } : copyRecord(local);
+  return haveSameSiblings(local, incoming) ? { vv: local.vv, siblings } : copyRecord(local);
 }

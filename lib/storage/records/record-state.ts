@@ -3,6 +3,7 @@
  * stores its state (stored-record.ts).
  */
 
+import { mergeCounterSiblings } from '../../model/causal/counter-merge.ts';
 import { type Record, siblingKind } from '../../model/causal/record.ts';
 import { liveSiblings, winningSibling } from '../../model/causal/visibility.ts';
 import { hasProvisional } from './provisional-mark.ts';
@@ -74,7 +75,9 @@ export function computeRecordStatus(record: Record, nowMs: number): RecordStatus
     const lastAtMs = Math.max(...alive.map((sibling) => sibling.expireAtMs));
     return { state: 'shadowed', dueAtMs: neverExpires ? 0 : lastAtMs };
   }
-  const values = record.siblings.filter(({ kind }) => kind !== siblingKind.tombstone);
+  const values = mergeCounterSiblings(record.siblings).filter(
+    ({ kind }) => kind !== siblingKind.tombstone,
+  );
   return values.length > 0
     ? {
         state: 'expired',

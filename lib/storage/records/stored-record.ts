@@ -23,6 +23,7 @@ import {
 } from '../../model/causal/overwrite.ts';
 import type { Record } from '../../model/causal/record.ts';
 import {
+  counterRecordFormat,
   decodeRecord,
   decodeVersionVector,
   recordBytes,
@@ -188,6 +189,10 @@ export function readRecordStatus(row: Buffer): RecordStatus {
 /** Returns the encoded record within a row, without copying. */
 export function encodedRecordInRow(row: Buffer): Buffer {
   return view(row, recordStart(row), rowBodyEnd(row));
+}
+
+export function isCounterRow(row: Buffer): boolean {
+  return row[recordStart(row)] === counterRecordFormat;
 }
 
 /** The offset at which the record itself begins. */

@@ -12,6 +12,7 @@ import {
   encodeOverwriteRow,
   encodeRecordRow,
   epochOf,
+  isCounterRow,
   localActorIndex,
   readRecordStatus,
   recordStart,
@@ -45,7 +46,7 @@ export class Overwrites {
   /**
    * Fast path for an unconditional SET: replaces all siblings, usually without decoding them.
    * `value` may be borrowed. Returns undefined if the row is not in memory, the key is a collection
-   * or the value has already expired.
+   * or a counter, or the value has already expired.
    */
   overwrite(recordKey: RecordKey, value: VisibleValue): StagedRow | undefined {
     const found = this.#hasExpired(value.expireAtMs)
@@ -53,7 +54,8 @@ export class Overwrites {
       : this.#rows.peekForUpdate(recordKey);
     if (found === undefined) return undefined;
     const existing = nonEmpty(found);
-    if (existing !== undefined && storedCollectionKind(existing) !== 0) return undefined;
+    if (existing !== undefined && (storedCollectionKind(existing) !== 0 || isCounterRow(existing)))
+      return undefined;
     const status = statusAfterOverwrite(
       existing && readRecordStatus(existing),
       liveRecordStatus(value.expireAtMs),
@@ -98,7 +100,6 @@ export class Overwrites {
     const current = this.#writer.current(recordKey, existing);
     const dot = current.issue(current.vv);
     const record = putCoveringAll(current, plainSibling(dot, bytes, expireAtMs));
-    this.#deps.pruneCandidates.consider(recordKey, record.vv);
     const { state, dueAtMs } = status;
     const stored = { state, dueAtMs, localActors: current.localActors, record };
     return encodeRecordRow(recordKey.storageKey, stored, this.#deps.system.hashes.crc32);

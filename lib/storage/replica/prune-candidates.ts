@@ -1,18 +1,25 @@
 /**
- * Tracks records with long version vectors. A vector gains an actor when a restarted node writes
+ * Tracks records with long version vectors or large counters. Both grow when a restarted node writes
  * the key again. The owners can later agree to prune retired actors
  * (replication/antientropy/reaper.ts).
  */
 
 import type { Clock } from '../../base/runtime/interfaces.ts';
+import { dotBytes, newWinnerView, peekWinner } from '../../model/causal/record-codec.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
+import { storedCollectionKind } from '../records/meta-row.ts';
 import { copyRecordKey, type RecordKey } from '../records/record-key.ts';
+import { isCounterRow, recordStart, versionVectorIn } from '../records/stored-record.ts';
 
 /**
  * Vectors up to this length are normal: a key's owners and fallbacks never need more active actors.
  */
 const maxNormalActors = 10;
-/** Maximum number of queued records. Others are picked up on their next write. */
+/** A counter's row may have this much metadata, which is enough for three writers. */
+const maxNormalCounterBytes = 220;
+/** No shorter row can exceed either limit. */
+const minCandidateBytes = maxNormalActors * dotBytes;
+/** Maximum number of queued records. Others are picked up on their next write or at startup. */
 const maxRecords = 10_000;
 
 export interface VectorPruneCandidate {
@@ -20,6 +27,9 @@ export interface VectorPruneCandidate {
   /** The version vector at the time the record was queued. */
   readonly vv: VersionVector;
   readonly atMs: number;
+  isCounter: boolean;
+  /** If set, the record is queued again with this vector after the current attempt. */
+  nextVv?: VersionVector;
 }
 
 export class VectorPruneCandidates {
@@ -36,11 +46,20 @@ export class VectorPruneCandidates {
     this.#clock = clock;
   }
 
-  consider(recordKey: RecordKey, vv: VersionVector): void {
-    if (vv.length <= maxNormalActors || this.#queued.size >= maxRecords) return;
-    if (this.#queued.has(recordKey.id) || this.#taken.has(recordKey.id)) return;
-    const atMs = this.#clock.monotonicMs();
-    this.#queued.set(recordKey.id, { recordKey: copyRecordKey(recordKey), vv, atMs });
+  consider(recordKey: RecordKey, row: Buffer): void {
+    if (row.length < minCandidateBytes || !isOversized(row)) return;
+    const vv = versionVectorIn(row);
+    const known = this.#queued.get(recordKey.id) ?? this.#taken.get(recordKey.id)?.record;
+    if (known === undefined) this.#enqueue(copyRecordKey(recordKey), vv, isCounterRow(row));
+    else {
+      known.nextVv = vv;
+      known.isCounter = isCounterRow(row);
+    }
+  }
+
+  #enqueue(recordKey: RecordKey, vv: VersionVector, isCounter: boolean): void {
+    if (this.#queued.size >= maxRecords) return;
+    this.#queued.set(recordKey.id, { recordKey, vv, isCounter, atMs: this.#clock.monotonicMs() });
   }
 
   /**
@@ -49,9 +68,10 @@ export class VectorPruneCandidates {
    */
   take(count: number, ageMs: number, forMs: number): readonly VectorPruneCandidate[] {
     const nowMs = this.#clock.monotonicMs();
-    for (const [id, { untilMs }] of this.#taken) {
+    for (const [id, { record, untilMs }] of this.#taken) {
       if (untilMs > nowMs) break;
       this.#taken.delete(id);
+      if (record.nextVv) this.#enqueue(record.recordKey, record.nextVv, record.isCounter);
     }
     const records: VectorPruneCandidate[] = [];
     for (const [id, record] of this.#queued) {
@@ -71,4 +91,15 @@ export class VectorPruneCandidates {
     for (const [id, { record }] of this.#taken) this.#queued.set(id, record);
     this.#taken.clear();
   }
+}
+
+const winnerView = newWinnerView();
+
+function isOversized(row: Buffer): boolean {
+  const start = recordStart(row);
+  // The vector of a collection's key is never pruned, because it marks the deleted elements.
+  if ((row[start + 1] ?? 0) > maxNormalActors) return storedCollectionKind(row) === 0;
+  if (row.length <= maxNormalCounterBytes || !isCounterRow(row)) return false;
+  const { valueStart, valueEnd } = peekWinner(row, start, winnerView);
+  return row.length - (valueEnd - valueStart) > maxNormalCounterBytes;
 }

@@ -254,11 +254,10 @@ export class RecordStaging implements ReplicaStore {
     { localActors, nowMs }: Pick<StoredKey, 'localActors' | 'nowMs'>,
     record: Record,
   ): StagedRow {
-    const { pruneCandidates, system } = this.#deps;
+    const { system } = this.#deps;
     const before = previous && readRecordStatus(previous);
     const status = statusAfterOverwrite(before, computeRecordStatus(record, nowMs));
     const stored = { state: status.state, dueAtMs: status.dueAtMs, localActors, record };
-    pruneCandidates.consider(recordKey, record.vv);
     const row = encodeRecordRow(recordKey.storageKey, stored, system.hashes.crc32);
     return { recordKey, previous, row, status };
   }

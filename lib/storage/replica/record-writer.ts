@@ -92,7 +92,6 @@ export class RecordWriter {
     next: StoredRecord | undefined,
   ): T {
     const { storageKey } = recordKey;
-    if (next !== undefined) this.#options.pruneCandidates.consider(recordKey, next.record.vv);
     const row = next && encodeRecordRow(storageKey, next, this.#options.system.hashes.crc32);
     return this.store(sink, recordKey, previous, row, next);
   }
@@ -117,6 +116,7 @@ export class RecordWriter {
     if (row === undefined && previous !== undefined && !recordKey.isElement) {
       this.purgedKeys.record(recordKey, maxTimestampInRow(previous));
     }
+    if (row !== undefined) this.#options.pruneCandidates.consider(recordKey, row);
     this.#elements.observe(recordKey, previous, row);
     const isNew = previous === undefined;
     this.#options.observer?.computeDelta(

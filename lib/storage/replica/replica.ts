@@ -124,6 +124,7 @@ export class Replica {
     options.discovery.onChunk = (meta) => this.elements.markStagedChunks(meta);
     options.discovery.onLeftover = (meta) => this.elements.markCleared(meta);
     const { actors, pruneCandidates } = this;
+    options.discovery.onRow = (recordKey, row) => pruneCandidates.consider(recordKey, row);
     const deps = { system, clock, actors, pruneCandidates, observer, flushed };
     this.#writer = new RecordWriter(deps, this.elements);
     this.maintenance = new RecordMaintenance(this.rows, this.#writer, {

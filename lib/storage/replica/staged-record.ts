@@ -6,7 +6,13 @@
 
 import { assert } from '../../base/assert.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
-import { emptyRecord, type Record, type Sibling, siblingKind } from '../../model/causal/record.ts';
+import {
+  emptyRecord,
+  hasCounter,
+  type Record,
+  type Sibling,
+  siblingKind,
+} from '../../model/causal/record.ts';
 import { newWinnerView, peekWinner } from '../../model/causal/record-codec.ts';
 import {
   type Dot,
@@ -19,7 +25,7 @@ import type { CurrentRecord } from '../records/current-record.ts';
 import { storedCollectionKind } from '../records/meta-row.ts';
 import { hasProvisional } from '../records/provisional-mark.ts';
 import type { RecordKey } from '../records/record-key.ts';
-import { isProvisionalRow, recordStart } from '../records/stored-record.ts';
+import { isCounterRow, isProvisionalRow, recordStart } from '../records/stored-record.ts';
 import { Collection } from './collections/collection.ts';
 
 /** A stored record that can allocate dots for its key. Implemented by `CurrentRow`. */
@@ -140,6 +146,13 @@ export class StagedRecord implements CurrentRecord {
     return hasProvisional(this.record);
   }
 
+  get mayHaveCounter(): boolean {
+    const { row } = this;
+    return row !== undefined && this.#matchesStored()
+      ? isCounterRow(row)
+      : hasCounter(this.record.siblings);
+  }
+
   /** True if the record has neither staged changes nor data merged from other replicas. */
   #matchesStored(): boolean {
     return this.#written === undefined && this.#merged === undefined;
@@ -158,7 +171,8 @@ export class StagedRecord implements CurrentRecord {
   /** The expiry of the winning sibling, even if it has passed, or 0 if there is none. */
   get expireAtMs(): number {
     const { row } = this;
-    if (!this.#matchesStored()) return winningSibling(this.record.siblings)?.expireAtMs ?? 0;
+    if (!this.#matchesStored() || this.mayHaveCounter)
+      return winningSibling(this.record.siblings)?.expireAtMs ?? 0;
     if (row === undefined) return 0;
     const { expireAtMs, siblings } = peekWinner(row, recordStart(row), winnerView);
     return siblings === 0 ? 0 : expireAtMs;

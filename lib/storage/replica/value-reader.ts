@@ -6,13 +6,19 @@
 import { maxBorrowedBytes, pooledCopy, view } from '../../base/bytes.ts';
 import type { Clock } from '../../base/runtime/interfaces.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
-import { siblingKind } from '../../model/causal/record.ts';
+import { type Sibling, siblingKind } from '../../model/causal/record.ts';
 import { newWinnerView, peekWinner, type WinnerView } from '../../model/causal/record-codec.ts';
-import { isExpired } from '../../model/causal/visibility.ts';
+import { isExpired, visibleSibling, withoutFlushed } from '../../model/causal/visibility.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import { LazyRecord } from '../records/current-record.ts';
 import { visibleOnceResolved } from '../records/provisional-metadata.ts';
-import { isProvisionalRow, maxTimestampInRow, recordStart } from '../records/stored-record.ts';
+import {
+  isCounterRow,
+  isProvisionalRow,
+  maxTimestampInRow,
+  readRecord,
+  recordStart,
+} from '../records/stored-record.ts';
 
 /**
  * Orders the replicas' versions of a key during a scan. The highest-ranked version determines
@@ -56,11 +62,17 @@ export class VisibleValueReader {
     borrows = false,
     clock = this.#clock,
   ): VisibleValue | undefined {
-    if (row.length > 0 && isProvisionalRow(row)) {
+    if (row.length === 0) return undefined;
+    if (isProvisionalRow(row)) {
       const record = new LazyRecord(row, this.#flushTimestampOf(db)).copy();
       return visibleOnceResolved(record, clock.wallMs());
     }
-    const winner = row.length === 0 ? undefined : this.#peek(db, row, clock);
+    const winner = this.#peek(db, row, clock);
+    if (this.#needsSum(row)) {
+      const sum = this.#sum(db, row, clock);
+      if (sum !== undefined) this.readsWithSiblings += 1;
+      return sum && { bytes: pooledCopy(sum.bytes), expireAtMs: sum.expireAtMs, kind: sum.kind };
+    }
     if (winner === undefined) return undefined;
     if (winner.siblings > 1) this.readsWithSiblings += 1;
     const { valueStart, valueEnd, expireAtMs } = winner;
@@ -71,7 +83,18 @@ export class VisibleValueReader {
   }
 
   isVisible(db: number, row: Buffer): boolean {
-    return this.#peek(db, row) !== undefined;
+    const winner = this.#peek(db, row);
+    return (this.#needsSum(row) ? this.#sum(db, row) : winner) !== undefined;
+  }
+
+  /** True if the row that was just peeked at is a counter with concurrent siblings. */
+  #needsSum(row: Buffer): boolean {
+    return this.#winner.siblings > 1 && isCounterRow(row);
+  }
+
+  #sum(db: number, row: Buffer, clock = this.#clock): Sibling | undefined {
+    const record = withoutFlushed(readRecord(row), this.#flushTimestampOf(db));
+    return visibleSibling(record, clock.wallMs());
   }
 
   /** Returns the row's scan rank, or undefined if a flush hides the whole row. */
@@ -79,7 +102,9 @@ export class VisibleValueReader {
     const { siblings, order, dotTimestamp } = peekWinner(row, recordStart(row), this.#winner);
     const flushTimestamp = this.#flushTimestampOf(db);
     if (siblings > 0 && order > flushTimestamp) {
-      return { order, timestamp: dotTimestamp, visible: this.isVisible(db, row) };
+      // A sum outranks the replicas that hold only one of its parts.
+      const timestamp = this.#needsSum(row) ? maxTimestampInRow(row) + 1 : dotTimestamp;
+      return { order, timestamp, visible: this.isVisible(db, row) };
     }
     const newest = maxTimestampInRow(row);
     if (newest <= flushTimestamp) return undefined;

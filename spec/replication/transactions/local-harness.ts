@@ -2,6 +2,7 @@
 
 import { emptyBytes } from '../../../lib/base/bytes.ts';
 import { type MaybePromise, noop } from '../../../lib/base/maybe-promise.ts';
+import type { RingView } from '../../../lib/cluster/leadership/ring-view.ts';
 import type { Coordinator } from '../../../lib/replication/coordinator/common/coordinator.ts';
 import { OperationCounts } from '../../../lib/replication/coordinator/common/operation-counts.ts';
 import type { ReplicationComponents } from '../../../lib/replication/coordinator/ring-reader.ts';
@@ -89,6 +90,7 @@ export class LocalTransactionHarness {
       locator,
       replica,
       store,
+      ring: { active: [], onChange: noop } as Partial<RingView>,
       system: time.system(),
       settings: () => ({ limits }),
     };

@@ -55,8 +55,8 @@ export const brokenBuilds: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/antientropy/reaper.ts',
-        find: 'if (!ring.isHealthy || ',
-        replace: 'if (',
+        find: 'if (!ring.isHealthy) return;',
+        replace: '',
       },
       {
         file: 'lib/replication/antientropy/reaper.ts',

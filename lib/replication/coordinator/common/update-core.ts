@@ -8,6 +8,17 @@
 import { assert } from '../../../base/assert.ts';
 import { copyUnlessLarge, emptyBytes } from '../../../base/bytes.ts';
 import { RedisError, wrongType } from '../../../base/errors.ts';
+import { mergeCounterSiblings } from '../../../model/causal/counter-merge.ts';
+import {
+  asExpiryChange,
+  asFolded,
+  asIncrement,
+  asOverwrite,
+  asReset,
+  type CounterContext,
+  counterTombstone,
+  singleNodeCounters,
+} from '../../../model/causal/counter-writes.ts';
 import {
   mergeRecords,
   plainSibling,
@@ -34,6 +45,9 @@ import {
   winningSibling,
   withoutCollections,
 } from '../../../model/causal/visibility.ts';
+import { counterType } from '../../../model/counters/amounts.ts';
+import { isLiveShare } from '../../../model/counters/counter.ts';
+import type { Fold } from '../../../model/counters/folding.ts';
 import { type ApplyLimits, applyUpdate } from '../../../model/strings/apply-update.ts';
 import type { Update, UpdateEffect, VisibleValue } from '../../../model/strings/update.ts';
 import { activeSnapshots, encodeCollectionMeta } from '../../../storage/records/base-snapshots.ts';
@@ -63,10 +77,11 @@ export function executeUpdate(
   update: Update,
   limits: UpdateLimits,
   clientContext: VersionVector | undefined,
+  counters: CounterContext = singleNodeCounters,
 ): MutationResult<UpdateResult> {
   // A client's context does not cover the elements of a collection.
   const context = clientContext && !holdsCollection(current.record) ? clientContext : undefined;
-  if (context === undefined && isBlindSet(update)) return overwrite(current, update);
+  if (context === undefined && isBlindSet(update)) return overwrite(current, update, counters);
   if (context !== undefined && update.kind === 'delete') return removeSeen(current, context);
   const existing = visibleSibling(current.record, current.nowMs);
   if (existing?.kind === siblingKind.collection && !acceptsAnyType(update)) {
@@ -74,7 +89,8 @@ export function executeUpdate(
   }
   const effect = applyUpdate(update, existing, current.nowMs, limits);
   if (effect.kind === 'error') throw new RedisError(effect.text);
-  const record = write(current, update, effect, context) ?? deleteHiddenSiblings(current, update);
+  const record =
+    write(current, update, effect, context, counters) ?? deleteHiddenSiblings(current, update);
   if (record !== undefined) checkSiblings(current, record, limits.siblingLimit);
   const result: UpdateResult = {
     applied: effect.kind !== 'none',
@@ -93,16 +109,41 @@ function removeSeen(current: CurrentRecord, context: VersionVector): MutationRes
   const siblings = current.record.siblings.filter(({ dot }) => coversDot(context, dot));
   const seen = visibleSibling({ vv: context, siblings }, current.nowMs);
   const before = seen && { bytes: copyUnlessLarge(seen.bytes), expireAtMs: seen.expireAtMs };
-  const record = removeSiblings(current.record, context);
+  const record = withCounterTombstone(current, removeSiblings(current.record, context));
   const result = { applied: true, before, after: undefined, vv: context };
   return record.vv.length === 0 ? { result } : { record, result };
 }
 
+/** Without a tombstone, a concurrent increment would bring back the whole of a removed counter. */
+function withCounterTombstone(current: CurrentRecord, remaining: Record): Record {
+  const previous = remaining.siblings.length === 0 ? previousCounter(current) : undefined;
+  if (previous?.counter === undefined) return remaining;
+  return putCoveringAll(remaining, counterTombstone(current.issue(remaining.vv), previous));
+}
+
+/** Returns the winning sibling if it may have increments for a reset to cancel. */
+function previousCounter(current: CurrentRecord): Sibling | undefined {
+  return current.mayHaveCounter === false ? undefined : winningSibling(current.record.siblings);
+}
+
+function replacing(current: CurrentRecord, next: Sibling, counters: CounterContext): Sibling {
+  return asOverwrite(next, previousCounter(current), counterType.integer, current.nowMs, counters);
+}
+
+function tombstoneFor(current: CurrentRecord, fresh: Sibling): Sibling {
+  return asReset({ ...fresh, kind: siblingKind.tombstone }, previousCounter(current));
+}
+
 /** Replaces the record without reading its value. */
-function overwrite(current: CurrentRecord, update: BlindSet): MutationResult<UpdateResult> {
+function overwrite(
+  current: CurrentRecord,
+  update: BlindSet,
+  counters: CounterContext,
+): MutationResult<UpdateResult> {
   const dot = current.issue(current.vv);
   const held = { vv: fullVersionVector(current) };
-  const record = putCoveringAll(held, plainSibling(dot, update.bytes, update.expireAtMs));
+  const next = replacing(current, plainSibling(dot, update.bytes, update.expireAtMs), counters);
+  const record = putCoveringAll(held, next);
   return { record, result: { applied: true, before: undefined, after: update, vv: record.vv } };
 }
 
@@ -114,6 +155,7 @@ export function executePut(
   current: CurrentRecord,
   request: PutRequest,
   siblingLimit: number,
+  counters: CounterContext = singleNodeCounters,
 ): MutationResult<UpdateResult> {
   const { context, value } = request;
   const resultWith = (vv: VersionVector): UpdateResult => ({
@@ -129,14 +171,13 @@ export function executePut(
   if (value === undefined) {
     const record = removeSiblings(holdsCollection(current.record) ? held : current.record, context);
     const result = resultWith(context);
-    return record === current.record ? { result } : { record, result };
+    return record === current.record
+      ? { result }
+      : { record: withCounterTombstone(current, record), result };
   }
   const fresh = newSibling(current, context);
-  const record = putSibling(held, context, {
-    ...fresh,
-    expireAtMs: request.expireAtMs,
-    bytes: value,
-  });
+  const next = replacing(current, plainSibling(fresh.dot, value, request.expireAtMs), counters);
+  const record = putSibling(held, context, next);
   checkSiblings(current, record, siblingLimit);
   return { record, result: resultWith(withDot(context, fresh.dot)) };
 }
@@ -156,12 +197,27 @@ export function executeSecondRound(
   const record = unseen.reduce(mergeRecords, current.record);
   const result = { applied: true, before: undefined, after: first, vv: record.vv };
   const latest = winningSibling(record.siblings);
-  const hasLaterWinner = latest !== undefined && latest.order > first.order + maxSkew;
+  const hasLaterWinner = latest !== undefined && writtenAt(latest) > first.order + maxSkew;
   if (hasLaterWinner || isSuperseded(record, first.dot)) return { record, result };
   const dot = current.issue(record.vv);
   const held = { vv: fullVersionVector({ vv: record.vv, elements: current.elements }) };
-  const rewritten = putCoveringAll(held, { ...first, dot, order: dot.timestamp });
+  const rewritten = putCoveringAll(held, asReset({ ...first, dot, order: dot.timestamp }, latest));
   return { record: rewritten, result: { ...result, vv: rewritten.vv } };
+}
+
+/** Rewrites a counter in less space. Values that conflict with it are kept. */
+export function executeFold(current: CurrentRecord, fold: Fold): Record | undefined {
+  const { vv, siblings: stored } = current.record;
+  const siblings = mergeCounterSiblings(stored);
+  const shown = visibleSibling(current.record, current.nowMs);
+  const folded = shown && asFolded(shown, 1 + stored.length - siblings.length, fold);
+  return (
+    folded && replaceSibling({ vv, siblings }, folded.dot, { ...folded, dot: current.issue(vv) })
+  );
+}
+
+function writtenAt({ counter, dot, order }: Sibling): number {
+  return counter?.shares.some(isLiveShare) === true ? dot.timestamp : order;
 }
 
 /** True if a later write has seen and replaced the write identified by `dot`. */
@@ -199,6 +255,7 @@ function write(
   update: Update,
   effect: UpdateEffect,
   context: VersionVector | undefined,
+  counters: CounterContext,
 ): Record | undefined {
   if (effect.kind === 'none' || effect.kind === 'error') return undefined;
   const fresh = newSibling(current, context);
@@ -207,14 +264,14 @@ function write(
     assert(old !== undefined, 'an expiry can only be set on an existing value');
     const next: Sibling =
       effect.kind === 'expiry'
-        ? {
+        ? asExpiryChange({
             ...withAllSnapshots(old, current.record),
             dot: fresh.dot,
             expireAtMs: effect.expireAtMs,
-          }
-        : { ...fresh, kind: siblingKind.tombstone };
+          })
+        : tombstoneFor(current, fresh);
     // A collection has a single expiry, even if both sides of a network partition set one.
-    const siblings = current.record.siblings.filter(
+    const siblings = mergeCounterSiblings(current.record.siblings).filter(
       (sibling) => sibling === old || sibling.kind !== siblingKind.collection,
     );
     const vv = next.kind === siblingKind.tombstone ? fullVersionVector(current) : current.record.vv;
@@ -222,11 +279,27 @@ function write(
   }
   const next: Sibling =
     effect.kind === 'delete'
-      ? { ...fresh, kind: siblingKind.tombstone }
-      : plainSibling(fresh.dot, effect.bytes, effect.expireAtMs);
+      ? tombstoneFor(current, fresh)
+      : valueFor(
+          current,
+          update,
+          plainSibling(fresh.dot, effect.bytes, effect.expireAtMs),
+          counters,
+        );
   return context === undefined
     ? putCoveringAll({ vv: fullVersionVector(current) }, next)
     : putSibling(current.record, context, next);
+}
+
+function valueFor(
+  current: CurrentRecord,
+  { kind }: Update,
+  next: Sibling,
+  counters: CounterContext,
+): Sibling {
+  if (kind !== 'increment' && kind !== 'increment-float') return replacing(current, next, counters);
+  const type = kind === 'increment' ? counterType.integer : counterType.float;
+  return asIncrement(next, winningSibling(current.record.siblings), type, current.nowMs, counters);
 }
 
 /** A collection recreated on both sides of a network partition keeps the snapshots of both. */
@@ -248,10 +321,7 @@ function deleteHiddenSiblings(current: CurrentRecord, update: Update): Record | 
     return undefined;
   }
   const fresh = newSibling(current, undefined);
-  return putCoveringAll(
-    { vv: fullVersionVector(current) },
-    { ...fresh, kind: siblingKind.tombstone },
-  );
+  return putCoveringAll({ vv: fullVersionVector(current) }, tombstoneFor(current, fresh));
 }
 
 /** Returns a version vector that covers the key and all its elements on this replica. */
@@ -339,7 +409,11 @@ function valueAfter(effect: UpdateEffect, seen: Sibling | undefined): VisibleVal
  */
 export function hasUnseenWinner(write: Record, merged: Record): boolean {
   const winner = winningSibling(merged.siblings);
-  if (winner === undefined || coversDot(write.vv, winner.dot)) return false;
+  if (winner === undefined) return false;
+  // A plain write cancels the increments that it has seen, so any that remain are unseen.
+  const hasIncrements =
+    merged.siblings.length > 1 && winner.counter?.shares.some(isLiveShare) === true;
+  if (!hasIncrements && coversDot(write.vv, winner.dot)) return false;
   return write.siblings.every(({ dot }) =>
     merged.siblings.some((sibling) => compareDots(sibling.dot, dot) === 0),
   );

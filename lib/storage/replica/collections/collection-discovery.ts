@@ -3,6 +3,7 @@
  * collections, those with snapshot chunks, and those with dead element rows that a previous process
  * did not finish removing.
  */
+
 import { noop } from '../../../base/maybe-promise.ts';
 import { isChunkKey } from '../../engine/element-keys.ts';
 import { supersedesElement } from '../../records/meta-row.ts';
@@ -24,12 +25,15 @@ export class CollectionDiscovery {
    * record.
    */
   onLeftover: (meta: RecordKey) => void = noop;
+  /** Called for every key and element. */
+  onRow: (recordKey: RecordKey, row: Buffer) => void = noop;
   #meta: { readonly recordKey: RecordKey; readonly row: Buffer } | undefined;
   #last: Pick<RecordKey, 'hash32' | 'slot'> = { hash32: 0, slot: 0 };
   #elements = 0;
 
   /** Call for every key and element row, in storage order. */
   found(recordKey: RecordKey, row: Buffer): void {
+    this.onRow(recordKey, row);
     if (recordKey.isElement) this.#foundElement(recordKey, row);
     else this.#meta = { recordKey, row };
   }

@@ -4,11 +4,14 @@
  * They are kept separate until all element rows are read, because each row's version vector says
  * which snapshots it supersedes.
  */
-import { mapKey } from '../../../base/bytes.ts';
-import type { Sibling } from '../../../model/causal/record.ts';
+
+import { fromMapKey, mapKey } from '../../../base/bytes.ts';
+import { plainSibling, type Sibling } from '../../../model/causal/record.ts';
 import { coversDot, type Dot, type VersionVector } from '../../../model/causal/version-vector.ts';
+import { winningSibling } from '../../../model/causal/visibility.ts';
 import { chunkKind, decodeChunk } from '../../../model/collections/chunks.ts';
 import type { Elements } from '../../../model/collections/elements.ts';
+import { addsToSnapshot } from '../../records/element-values.ts';
 
 interface LoadedSnapshot {
   readonly dot: Dot;
@@ -68,8 +71,12 @@ export class BaseSnapshotLoader {
     const isNewer = ({ dot, elements }: LoadedSnapshot): boolean =>
       dot.timestamp > visible.order && elements.has(name);
     if (loaded.some(isNewer)) return true;
-    for (const { elements } of loaded) elements.delete(name);
-    newest.elements.add(name, mapKey(visible.bytes));
+    const bases = loaded.flatMap(({ dot, elements }) => {
+      const value = elements.delete(name);
+      const isBase = value !== undefined && addsToSnapshot(visible, dot);
+      return isBase ? [plainSibling(dot, fromMapKey(value))] : [];
+    });
+    newest.elements.add(name, mapKey((winningSibling([...bases, visible]) ?? visible).bytes));
     return true;
   }
 }
