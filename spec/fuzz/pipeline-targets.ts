@@ -4,6 +4,7 @@ import { ByteReader, CodecError } from '../../lib/base/byte-reader.ts';
 import { ByteWriter } from '../../lib/base/byte-writer.ts';
 import { emptyBytes } from '../../lib/base/bytes.ts';
 import { StoreError } from '../../lib/base/errors.ts';
+import { plainSibling, siblingKind } from '../../lib/model/causal/record.ts';
 import type { UpdateResult } from '../../lib/replication/coordinator/common/coordinator.ts';
 import { quorumPolicy } from '../../lib/replication/coordinator/common/quorum-policy.ts';
 import { decodeCommits, encodeCommit } from '../../lib/replication/pipeline/commit-messages.ts';
@@ -27,6 +28,7 @@ import {
 } from '../../lib/replication/pipeline/lease-messages.ts';
 import type { PopEntry } from '../../lib/replication/transactions/pop-messages.ts';
 import { encodePop, readPop } from '../../lib/replication/transactions/pop-messages.ts';
+import { readMark, withMark } from '../../lib/storage/records/provisional-mark.ts';
 import { encodeForwardedRequests, rowOf } from '../replication/pipeline/pipeline-harness.ts';
 import {
   generateArray,
@@ -105,6 +107,16 @@ export const pipelineTargets: readonly FuzzTarget[] = [
     read: decodeForwardedRequests,
     sized: (count) =>
       encodeForwardedRequests(generateArray(count, (at) => keyRequestOf(remove, at))),
+  },
+  {
+    name: 'provisional mark',
+    corpus: [withMark(Buffer.of(1), { isInherited: true, expirySince: 77, expiredAtMs: 9 })],
+    errors,
+    read: (value) =>
+      readMark({
+        ...plainSibling({ actor: 1, timestamp: 1 }, value),
+        kind: siblingKind.collection,
+      }),
   },
   codecTarget<ForwardedResult>('forwarded result', {
     values: [

@@ -21,6 +21,7 @@ import {
   type VersionVector,
 } from '../../model/causal/version-vector.ts';
 import { snapshotDotOf } from '../engine/element-keys.ts';
+import { isProvisional, markBytes } from './provisional-mark.ts';
 
 export function encodeCollectionMeta(kind: number, snapshots: readonly Dot[]): Buffer {
   const value = Buffer.allocUnsafeSlow(1 + snapshots.length * dotBytes);
@@ -35,10 +36,11 @@ export function encodeCollectionMeta(kind: number, snapshots: readonly Dot[]): B
  */
 export function activeSnapshots({ vv, siblings }: Record): VersionVector {
   const snapshots: Dot[] = [];
-  for (const { kind, bytes } of siblings) {
+  for (const sibling of siblings) {
+    const { kind, bytes } = sibling;
     if (kind !== siblingKind.collection) continue;
-    for (let at = 1; at + dotBytes <= bytes.length; at += dotBytes)
-      snapshots.push(readDot(bytes, at));
+    const end = bytes.length - (isProvisional(sibling) ? markBytes : 0);
+    for (let at = 1; at < end; at += dotBytes) snapshots.push(readDot(bytes, at));
   }
   if (snapshots.length === 0) return emptyVersionVector;
   return makeVersionVector(snapshots.filter((snapshot) => !coversDot(vv, snapshot)));

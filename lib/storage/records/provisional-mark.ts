@@ -3,9 +3,9 @@
  * contradict those on the other owners (provisional-metadata.ts).
  *
  *   value of a metadata record = kind u8 | dot of each snapshot | mark, if provisional
- *   mark                       = u8 version 1 | u8 isInherited | expirySince (7)
+ *   mark                       = u8 version 1 | u8 isInherited | expirySince (7) | expiredAtMs u48
  *
- * The mark is shorter than a dot, so the length of the value shows whether it is present.
+ * The mark's size is not a multiple of a dot's, so the value's length shows whether it is present.
  */
 
 import { ByteReader } from '../../base/byte-reader.ts';
@@ -19,13 +19,19 @@ export interface ProvisionalMark {
   readonly isInherited: boolean;
   /** The timestamp of the first sloppy write that changed the expiry, or 0 if none did. */
   readonly expirySince: Timestamp;
+  /** When such an expiry last ended an earlier generation of the key, or 0 if none did. */
+  readonly expiredAtMs: number;
 }
 
 const version = 1;
-const markBytes = 9;
+export const markBytes = 15;
 
 export function isProvisional({ kind, bytes }: Sibling): boolean {
-  return kind === siblingKind.collection && bytes.length % dotBytes === 1 + markBytes;
+  return (
+    kind === siblingKind.collection &&
+    bytes.length > markBytes &&
+    (bytes.length - markBytes) % dotBytes === 1
+  );
 }
 
 export function hasProvisional({ siblings }: Record): boolean {
@@ -33,14 +39,26 @@ export function hasProvisional({ siblings }: Record): boolean {
 }
 
 /** `value` must not have a mark yet. */
-export function withMark(value: Buffer, { isInherited, expirySince }: ProvisionalMark): Buffer {
+export function withMark(
+  value: Buffer,
+  { isInherited, expirySince, expiredAtMs }: ProvisionalMark,
+): Buffer {
   const writer = new ByteWriter(value.length + markBytes).bytes(value);
-  return writer.byte(version).byte(Number(isInherited)).timestamp(expirySince).finish();
+  return writer
+    .byte(version)
+    .byte(Number(isInherited))
+    .timestamp(expirySince)
+    .u48(expiredAtMs)
+    .finish();
 }
 
 export function readMark(sibling: Sibling): ProvisionalMark | undefined {
   if (!isProvisional(sibling)) return undefined;
   const reader = new ByteReader('a provisional mark', sibling.bytes.subarray(-markBytes));
   if (reader.byte() !== version) throw reader.error('has an unknown version');
-  return { isInherited: reader.byte() !== 0, expirySince: reader.timestamp() };
+  return {
+    isInherited: reader.byte() !== 0,
+    expirySince: reader.timestamp(),
+    expiredAtMs: reader.u48(),
+  };
 }

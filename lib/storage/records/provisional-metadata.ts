@@ -28,6 +28,7 @@ import {
 } from '../../model/causal/visibility.ts';
 import { activeSnapshots, encodeCollectionMeta } from './base-snapshots.ts';
 import type { CurrentRecord } from './current-record.ts';
+import type { ProvisionalMark } from './provisional-mark.ts';
 import { hasProvisional, isProvisional, readMark, withMark } from './provisional-mark.ts';
 
 /**
@@ -50,15 +51,26 @@ export function markProvisional(
   const oldExpiry = previous?.expireAtMs ?? 0;
   const expireAtMs = shown.expireAtMs || (isFallback ? oldExpiry : 0);
   const dot = current.issue(record.vv);
-  const mark = (previous && readMark(previous)) ?? {
-    isInherited: previous !== undefined,
-    expirySince: 0,
-  };
+  const mark =
+    previous === undefined
+      ? markOfNewGeneration(before, nowMs)
+      : (readMark(previous) ?? inheritedMark);
   const bytes = withMark(encodeCollectionMeta(typeOf(shown), activeSnapshots(record)), {
-    isInherited: mark.isInherited,
+    ...mark,
     expirySince: mark.expirySince || (expireAtMs === oldExpiry ? 0 : dot.timestamp),
   });
   return replaceSibling(record, shown.dot, { ...shown, dot, expireAtMs, bytes });
+}
+
+const inheritedMark: ProvisionalMark = { isInherited: true, expirySince: 0, expiredAtMs: 0 };
+
+/** A sloppy expiry that has passed must still reach the elements on the other nodes. */
+function markOfNewGeneration({ siblings }: Record, nowMs: number): ProvisionalMark {
+  const old = winningSibling(siblings);
+  const expirySince = old && isExpired(old.expireAtMs, nowMs) && readMark(old)?.expirySince;
+  return expirySince
+    ? { isInherited: false, expirySince, expiredAtMs: old.expireAtMs }
+    : { ...inheritedMark, isInherited: false };
 }
 
 /** Replaces the provisional siblings of a record that has some. */
@@ -125,8 +137,8 @@ function replay(
   if (base === undefined && visibleSibling({ vv, siblings: others }, nowMs) !== undefined)
     return undefined;
 
-  let state = stateOf(base ?? (marked[0] as Sibling), 0);
-  for (const sibling of marked) state = applyExpiryChange(state, sibling);
+  let state = stateOf(base ?? (marked[0] as Sibling));
+  for (const sibling of marked) state = applyExpiryChanges(state, sibling);
   if (!isExpired(state.expireAtMs, nowMs)) return state;
 
   const expiredUpTo = Math.max(state.expiredUpTo, endOf(state));
@@ -136,10 +148,19 @@ function replay(
   return { ...state, type, expireAtMs: 0, isExplicit: false, expiredUpTo };
 }
 
-function applyExpiryChange(state: KeyState, sibling: Sibling): KeyState {
-  const since = readMark(sibling)?.expirySince ?? 0;
-  if (since === 0) return state;
-  const next = stateOf(sibling, state.expiredUpTo);
+function applyExpiryChanges(state: KeyState, sibling: Sibling): KeyState {
+  const { expirySince, expiredAtMs } = readMark(sibling) ?? inheritedMark;
+  if (expirySince === 0) return state;
+  const latest = stateOf(sibling);
+  if (expiredAtMs === 0) return applyExpiry(state, latest, expirySince);
+  const earlier = { ...latest, expireAtMs: expiredAtMs, isExplicit: true, writtenAt: expirySince };
+  const expired = applyExpiry(state, earlier, expirySince);
+  return latest.isExplicit ? applyExpiry(expired, latest, sibling.order) : expired;
+}
+
+/** Applies the expiry of `change`, whose writer has been setting it since the given timestamp. */
+function applyExpiry(state: KeyState, change: KeyState, since: Timestamp): KeyState {
+  const next = { ...change, expiredUpTo: state.expiredUpTo };
   if (endOf(state) < since)
     return { ...next, expiredUpTo: Math.max(state.expiredUpTo, endOf(state)) };
   if (endOf(next) < state.order)
@@ -149,18 +170,20 @@ function applyExpiryChange(state: KeyState, sibling: Sibling): KeyState {
   return isConcurrent && endOf(state) >= endOf(next) ? state : next;
 }
 
-function stateOf(sibling: Sibling, expiredUpTo: Timestamp): KeyState {
+function stateOf(sibling: Sibling): KeyState {
   const { dot, order, expireAtMs } = sibling;
   const mark = readMark(sibling);
   const isExplicit =
-    mark === undefined ? expireAtMs !== 0 || order !== dot.timestamp : mark.expirySince !== 0;
+    mark === undefined
+      ? expireAtMs !== 0 || order !== dot.timestamp
+      : mark.expirySince !== 0 && (mark.expiredAtMs === 0 || expireAtMs !== 0);
   return {
     type: typeOf(sibling),
     order,
     expireAtMs,
     isExplicit,
     writtenAt: dot.timestamp,
-    expiredUpTo,
+    expiredUpTo: 0,
   };
 }
 
