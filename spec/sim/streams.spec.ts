@@ -2,6 +2,7 @@
 
 import { expect } from 'chai';
 import { maxWrittenKeys } from '../../lib/commands/session/written-keys.ts';
+import { loadReleasedNode } from './released-program.ts';
 import type { CommandArg } from './sim-connection.ts';
 import { SimRing } from './sim-ring.ts';
 
@@ -49,12 +50,12 @@ describe('a stream in a simulated ring', () => {
     expect(new Set(ids).size).to.equal(21);
   });
 
-  it('acknowledges an XADD that spans a pause, even if the stream has a consumer group', async () => {
-    const ring = await new SimRing(57, { nodes: 3, network: { delayMs: () => 10 } }).bootstrap();
-    await ring.run(0, 'XGROUP', 'CREATE', '{s}jobs', 'team', 0, 'MKSTREAM');
-    const keys = ['{s}jobs', '{s}news'];
+  /** Returns the kinds of reply to XADDs whose coordinator pauses, with and without a group. */
+  async function repliesAcrossPauses(ring: SimRing, tag: string): Promise<readonly string[]> {
+    await ring.run(0, 'XGROUP', 'CREATE', `{${tag}}jobs`, 'team', 0, 'MKSTREAM');
+    const keys = [`{${tag}}jobs`, `{${tag}}news`];
     for (const key of keys) await ring.run(0, 'XADD', key, '1-0', 'n', 1);
-    const [name] = (await ring.run(0, 'DYN.RING', 'OWNERS', 's')) as readonly string[];
+    const [name] = (await ring.run(0, 'DYN.RING', 'OWNERS', tag)) as readonly string[];
     const first = ring.machines.findIndex(({ host }) => host === name);
     const seen = new Set<string>();
     for (const key of keys) {
@@ -67,10 +68,34 @@ describe('a stream in a simulated ring', () => {
         await ring.time.advance(1500);
         ring.resume(first);
         const [code = 'id'] = /^-\w+/.exec(String(await ring.time.run(reply))) ?? [];
-        if (code !== '-UNAVAILABLE') seen.add(`${key} ${code}`);
+        if (code !== '-UNAVAILABLE') seen.add(`${key.slice(-4)} ${code}`);
       }
     }
-    expect([...seen]).to.deep.equal(['{s}jobs id', '{s}news id']);
+    return [...seen];
+  }
+
+  const slowRing = { nodes: 3, network: { delayMs: () => 10 } };
+
+  it('acknowledges an XADD that spans a pause, even if the stream has a consumer group', async () => {
+    const ring = await new SimRing(57, slowRing).bootstrap();
+    expect(await repliesAcrossPauses(ring, 's')).to.deep.equal(['jobs id', 'news id']);
+  });
+
+  it('keeps the entry format and the UNCERTAIN reply of 0.2.0 while a member runs it', async function () {
+    const released = await loadReleasedNode();
+    if (released === undefined) this.skip();
+    const program = (node: number) => (node === 2 ? released : undefined);
+    const ring = await new SimRing(57, { ...slowRing, program }).bootstrap();
+    let tag = 's';
+    while (!/^n[12],n3/.test(`${await ring.run(0, 'DYN.RING', 'OWNERS', tag)}`)) tag += 's';
+    expect(await repliesAcrossPauses(ring, tag)).to.deep.equal(['jobs -UNCERTAIN', 'news id']);
+    const entries = await convergedEntries(ring, `{${tag}}jobs`);
+    ring.crash(
+      `${await ring.run(0, 'DYN.RING', 'OWNERS', tag)}`.startsWith('n1') ? 0 : 1,
+      'process',
+    );
+    await ring.time.advance(3000);
+    expect(await ring.run(2, 'XRANGE', `{${tag}}jobs`, '-', '+')).to.deep.equal(entries);
   });
 
   it('delivers 1000 entries to one blocked consumer and the rest to the next', async () => {

@@ -14,6 +14,7 @@ import {
   maxBlockOffset,
   parseXaddId,
   type StreamIdGenerator,
+  type StreamIdInputs,
   sequenceBlockOf,
 } from './id-generator.ts';
 import type { Stream } from './stream.ts';
@@ -28,6 +29,7 @@ import {
 } from './stream-handlers.ts';
 import {
   formatStreamId,
+  higherStreamId,
   maxStreamId,
   minStreamId,
   parseEndId,
@@ -78,7 +80,8 @@ function parseXadd(args: readonly Buffer[]): XaddRequest {
 const xadd = streamWriteHandler(parseXadd, (stream, entry, { call, key, notify }) => {
   const { generateId, fields, trimming, createsStream } = entry;
   if (!createsStream && !stream.exists) return null;
-  const last = stream.lastId;
+  const { topId } = stream;
+  const last = higherStreamId(topId, stream.metadata.lastId);
   if (last === maxStreamId) {
     throw new RedisError(
       'ERR The stream has exhausted the last possible ID, unable to add more items',
@@ -92,10 +95,11 @@ const xadd = streamWriteHandler(parseXadd, (stream, entry, { call, key, notify }
   const nowMs = stableAcrossRetries(call, 'now', () => wallMsOf(call));
   // A fallback may have dropped entries that it added in this millisecond.
   const offset = isSloppy ? system.random.u48() % maxBlockOffset : 0;
-  const id = generateId({ last, nowMs, writer, writers, offset });
+  const inputs = { last, nowMs, writer, writers, offset };
+  const id = generateId(inputs);
   if (id <= last) throw new RedisError(idTooSmallError);
   const hasOrigin = cluster.isMultiNode && cluster.members.allSupport('sloppy-writes');
-  stream.add(id, fields, hasOrigin ? originOf(stream, id, writer, writers, isSloppy) : undefined);
+  stream.add(id, fields, hasOrigin ? originOf(stream, id, topId, inputs, isSloppy) : undefined);
   // Without an origin, the entry never reaches a group that has already read a higher ID.
   if (!hasOrigin && cluster.isMultiNode && stream.groupCount > 0) txn.failOnStall();
   notify('xadd');
@@ -121,11 +125,10 @@ const trimKeywords = ['maxlen', 'minid', 'limit'];
 function originOf(
   stream: Stream,
   id: StreamId,
-  writer: number,
-  writers: number,
+  topId: StreamId,
+  { writer, writers }: StreamIdInputs,
   isSloppy: boolean,
 ): EntryOrigin {
-  const { topId } = stream;
   const followsOtherWriter =
     sequenceBlockOf(id) % writers === writer && sequenceBlockOf(topId) % writers !== writer;
   // The usual case reads no entry, so an evicted stream is not reloaded.
