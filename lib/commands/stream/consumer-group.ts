@@ -83,9 +83,23 @@ export class ConsumerGroup {
 
   /** Includes the deliveries of all coordinators that read for the group concurrently. */
   get state(): GroupState {
+    return this.joinSiblings(this.winningState);
+  }
+
+  /** Setting the state for the first time creates the group. */
+  set state(state: GroupState) {
+    writeSilently(this.#stream.elements, groupElementName(this.name), encodeGroupState(state));
+  }
+
+  /** The latest write of the state. It is cheaper than `state`, but may lack some deliveries. */
+  get winningState(): GroupState {
+    return decodeGroupState(this.#stream.elements.get(groupElementName(this.name)) ?? '');
+  }
+
+  /** Returns `winner` itself if there is nothing to join. */
+  joinSiblings(winner: GroupState): GroupState {
     const stream = this.#stream;
     const element = groupElementName(this.name);
-    const winner = decodeGroupState(stream.elements.get(element) ?? '');
     let { lastId, history } = winner;
     if (history === undefined) return winner;
     for (const value of stream.elements.siblings(element).slice(1)) {
@@ -97,11 +111,6 @@ export class ConsumerGroup {
     if (history === winner.history) return winner;
     const merged = { lastId, entriesRead: undefined, history };
     return withRecountedReads(stream, merged, findLateEntries(stream, this.name, merged).length);
-  }
-
-  /** Setting the state for the first time creates the group. */
-  set state(state: GroupState) {
-    writeSilently(this.#stream.elements, groupElementName(this.name), encodeGroupState(state));
   }
 
   get consumerCount(): number {

@@ -51,13 +51,20 @@ export function deliverNewEntries(
   self: number,
 ): readonly StreamEntry[] {
   const { stream, group, consumer, nowMs } = context;
-  const before = group.state;
+  const winner = group.winningState;
+  if (stream.topId <= winner.lastId && findLateEntries(stream, group.name, winner, 1).length === 0)
+    return [];
+  const before = group.joinSiblings(winner);
   const late = findLateEntries(stream, group.name, before, limit + 1);
   const hasMoreLate = late.length > limit;
   const elements = hasMoreLate
     ? late.slice(0, limit)
     : late.concat(stream.entryElementsAfter(before.lastId, limit - late.length));
-  if (elements.length === 0) return [];
+  if (elements.length === 0) {
+    // Another coordinator delivered them. Store that, so that the next poll returns early.
+    group.state = before;
+    return [];
+  }
   markConsumerSeen(context);
   const found = elements.map(toStreamEntry);
   const { stats } = stream;
