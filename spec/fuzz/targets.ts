@@ -8,12 +8,14 @@ import { diskTargets } from './disk-targets.ts';
 import { memberTargets } from './member-targets.ts';
 import { peerTargets } from './peer-targets.ts';
 import { pipelineTargets } from './pipeline-targets.ts';
+import { streamElementTargets } from './stream-targets.ts';
 import type { FuzzTarget } from './target.ts';
 
 export const targets: readonly FuzzTarget[] = [
   ...clientTargets,
   ...peerTargets,
   ...pipelineTargets,
+  ...streamElementTargets,
   ...memberTargets,
   ...diskTargets,
 ];
