@@ -90,6 +90,8 @@ export class PartitionCleanup {
   #layouts: readonly unknown[];
   /** The number of fallback writes before the last completed round. */
   #scannedWrites = 0;
+  /** Finding these scans all hints, so a round does so only when it has a record to drop. */
+  #hintedSlots: Promise<Buffer> | undefined;
 
   constructor(deps: PartitionCleanupDeps, options: PartitionCleanupOptions) {
     this.#deps = deps;
@@ -148,16 +150,13 @@ export class PartitionCleanup {
     const isDrained = clock.monotonicMs() - this.#changedAtMs >= drainMs;
     let remaining = 0;
     this.#found = 0;
+    this.#hintedSlots = undefined;
     const { hints, store } = this.#deps;
     const { fallbackWrites } = hints;
     try {
       if (fallbackWrites !== this.#scannedWrites) await store.readable();
-      // Hints go first, because they deliver sloppy writes in order (rule: ordered handoff).
-      const hinted = hints.mayHoldPartial
-        ? new SlotSet(await hints.slotsSince(clock.monotonicMs()))
-        : undefined;
       await forEachConcurrently(this.#unownedRanges(), maxConcurrentRanges, async (slots) => {
-        const remainingInRange = await this.#cleanRange(slots, hinted);
+        const remainingInRange = await this.#cleanRange(slots);
         remaining += remainingInRange;
       });
     } catch (error) {
@@ -189,12 +188,9 @@ export class PartitionCleanup {
   }
 
   /** Hands off and drops the records in `range`. Returns 0 only if none remains. */
-  async #cleanRange(range: SlotInterval, hinted: SlotSet | undefined): Promise<number> {
+  async #cleanRange(range: SlotInterval): Promise<number> {
     const { background, ring } = this.#deps;
     const slotsPerPartition = slotCount / ring.readLayout.partitions;
-    const isReady = ({ recordKey: { slot } }: PagedRecord): boolean =>
-      hinted?.has(slot) !== true &&
-      !allOwnersOf(this.#deps, slot).some((owner) => ring.isDown(owner));
     let remaining = 0;
     let resumeAfter: Buffer | undefined;
     for (let slots = range; slots.from < slots.to; ) {
@@ -202,7 +198,7 @@ export class PartitionCleanup {
       if (this.#stopped || !this.#options.mayDrop()) return remaining + 1;
       const { records, corrupt, next } = await this.#pages.page(resumeAfter, slots, pageLimits);
       this.#found += records.length + corrupt.length;
-      const ready = records.filter(isReady);
+      const ready = await this.#findReady(records);
       remaining += records.length - ready.length;
       const held = await this.#findReplicated(ready);
       remaining += await countRemaining(
@@ -221,6 +217,19 @@ export class PartitionCleanup {
       resumeAfter = undefined;
     }
     return remaining;
+  }
+
+  /** Hints go first, because they deliver sloppy writes in order (rule: ordered handoff). */
+  async #findReady(records: readonly PagedRecord[]): Promise<readonly PagedRecord[]> {
+    const { hints, ring, system } = this.#deps;
+    const reachable = records.filter(
+      ({ recordKey }) =>
+        !allOwnersOf(this.#deps, recordKey.slot).some((owner) => ring.isDown(owner)),
+    );
+    if (reachable.length === 0 || !hints.mayHoldPartial) return reachable;
+    this.#hintedSlots ??= hints.slotsSince(system.clock.monotonicMs());
+    const hinted = new SlotSet(await this.#hintedSlots);
+    return reachable.filter(({ recordKey }) => !hinted.has(recordKey.slot));
   }
 
   /**

@@ -74,6 +74,7 @@ export class HintStore {
 
   /** Starts scanning the hints left by the previous process. */
   start(): void {
+    this.#hasSeenPartial = this.loadBearing > 0;
     this.#rows.startScan();
   }
 
@@ -86,7 +87,7 @@ export class HintStore {
     return this.#rows.loadBearing;
   }
 
-  /** True from the time a partial hint is stored or read until no hint counts toward W. */
+  /** True from startup, or from the time a partial hint is stored, until no hint counts toward W. */
   get mayHoldPartial(): boolean {
     this.#hasSeenPartial &&= this.loadBearing > 0 || this.#rows.projectedBytes > this.bytes;
     return this.#hasSeenPartial;
@@ -215,7 +216,6 @@ export class HintStore {
     } finally {
       await cursor.close();
     }
-    this.#hasSeenPartial ||= hints.some(({ kind }) => kind === 'partial');
     return hints;
   }
 
