@@ -117,6 +117,9 @@ export function createRingBackend(
         if (deps.sloppyWrites.areUndelivered || ring.countUp(owners) < r) return false;
         return r + w > owners.length;
       },
+      mayMissSloppyWrites: ({ slot }) =>
+        deps.sloppyWrites.areUndelivered ||
+        (ring.countUp(ring.active) < ring.active.length && ring.fallbacksOf(slot).length > 0),
       reconcile: (recordKey) => replica.elements.markInconsistent(recordKey),
     },
   };

@@ -30,6 +30,8 @@ export interface KeyOwnersView {
   areAllUp(recordKey: RecordKey): boolean;
   /** True if a read sees every acknowledged write: R + W > N, and no write is sloppy. */
   quorumsOverlap(recordKey: RecordKey): boolean;
+  /** True if a fallback, or a member that is down, may hold sloppy writes that no read finds. */
+  mayMissSloppyWrites(recordKey: RecordKey): boolean;
   /** Schedules a check of the key's metadata against its elements on a quorum (reconcile.ts). */
   reconcile(recordKey: RecordKey): void;
 }
@@ -53,6 +55,22 @@ export function maySupersedeAllElements(
   return (
     (count > maxIndividualRemovals || snapshots.length > 0) && owners.quorumsOverlap(meta.recordKey)
   );
+}
+
+/**
+ * True if a transaction that has read a collection must delete it element by element. One tombstone
+ * could supersede sloppy writes that its client has not seen (rule: ordered handoff).
+ */
+export function mustDeleteIndividually(
+  meta: StagedRecord,
+  owners: KeyOwnersView | undefined,
+): boolean {
+  const collection = meta.accessedCollection;
+  if (collection === undefined || owners?.mayMissSloppyWrites(meta.recordKey) !== true)
+    return false;
+  const { size, snapshots } = collection;
+  if (size === 0 || size > maxIndividualRemovals || snapshots.length > 0) return false;
+  return !maySupersedeAllElements(meta, owners, size);
 }
 
 /**

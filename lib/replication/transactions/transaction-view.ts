@@ -45,7 +45,7 @@ import type {
 import type { Quorum } from '../coordinator/common/quorum-policy.ts';
 import { executeFold, executePut, executeUpdate } from '../coordinator/common/update-core.ts';
 import { DatabaseView } from './database-view.ts';
-import type { KeyOwnersView } from './emptied-keys.ts';
+import { type KeyOwnersView, mustDeleteIndividually } from './emptied-keys.ts';
 import { KeyElements, type PoppedElements, type TransactionChanges } from './key-elements.ts';
 import { PatchedValues, toStringPatch } from './patched-values.ts';
 import { planReconciliation, survivingCollection } from './reconcile.ts';
@@ -106,6 +106,7 @@ export class TransactionView implements Coordinator, TransactionChanges {
   /** The flush timestamp of each database that the transaction has flushed. */
   flushes: ReadonlyMap<number, Timestamp> = noFlushes;
   #maxMissing: number;
+  #hasOpenedCollection = false;
   /** The changes in order, so that those of a failed command can be undone. */
   #changes: Change[] = [];
   #taking: PoppedElements | undefined;
@@ -164,6 +165,7 @@ export class TransactionView implements Coordinator, TransactionChanges {
 
   /** Opens a collection. Throws WRONGTYPE if the key holds another type. */
   elements(db: number, key: Buffer, kind: ElementKind): KeyElements {
+    this.#hasOpenedCollection = true;
     return new KeyElements({ db, key, staged: this.#open(db, key) }, kind, this);
   }
 
@@ -239,7 +241,22 @@ export class TransactionView implements Coordinator, TransactionChanges {
   }
 
   update(db: number, key: Buffer, update: Update, options?: WriteOptions): UpdateResult {
-    return this.updateRecord(this.#open(db, key), update, options);
+    const staged = this.#open(db, key);
+    const isDrain = this.#hasOpenedCollection && update.kind === 'delete';
+    return isDrain && mustDeleteIndividually(staged, this.ringOwners())
+      ? this.#deleteIndividually(staged, update)
+      : this.updateRecord(staged, update, options);
+  }
+
+  #deleteIndividually(staged: StagedRecord, update: Update): UpdateResult {
+    const { db, key } = staged.recordKey;
+    if (survivingCollection(staged) !== undefined) this.revive(db, key);
+    const elements = this.anyElements(db, key);
+    // Expired elements, and those of a hidden type, are only superseded by a tombstone.
+    if (elements?.size !== staged.collection.size) return this.updateRecord(staged, update);
+    const { result } = executeUpdate(staged, update, this.#backend.limits(), undefined);
+    for (const { name } of [...elements]) elements.delete(name);
+    return { ...result, vv: staged.vv };
   }
 
   /** Like `update`, for a key that is open. */
@@ -440,7 +457,7 @@ export class TransactionView implements Coordinator, TransactionChanges {
 
   /** Deletes a key and all its known elements. */
   deleteKey(db: number, key: Buffer): void {
-    this.update(db, key, { kind: 'delete' });
+    this.updateRecord(this.#open(db, key), { kind: 'delete' });
   }
 
   recordPop(popped: PoppedElements, remove: () => void): void {
