@@ -7,12 +7,19 @@
  */
 
 import { ownedCopy } from '../../base/bytes.ts';
+import type { Actor } from '../../model/causal/version-vector.ts';
 import { parseRecordKey, topLevelKeyId } from '../../storage/records/record-key.ts';
 import { maxTimestampInRow } from '../../storage/records/stored-record.ts';
 import type { Hint, HintStore } from '../../storage/replica/hint-store.ts';
 
 /** Hints of one key that the receiver must store atomically. */
 export type HintBatch = readonly [Hint, ...Hint[]];
+
+interface HintPosition {
+  readonly storageKey: Buffer;
+  readonly timestamp: number;
+  readonly writer: Actor | undefined;
+}
 
 type Hints = Pick<HintStore, 'find' | 'page'>;
 
@@ -47,27 +54,42 @@ async function* readInTimestampOrder(
   firstPage: HintBatch,
 ): AsyncGenerator<readonly HintBatch[], Buffer | undefined> {
   const id = topLevelKeyId(firstPage[0].recordKey);
-  const entries: { readonly storageKey: Buffer; readonly timestamp: number }[] = [];
+  const entries: HintPosition[] = [];
   for (let page: readonly Hint[] = firstPage; page.length > 0; ) {
-    for (const { recordKey, row } of page) {
+    for (const { recordKey, record, row } of page) {
       // The metadata goes first, because it determines whether the elements have expired.
       const timestamp = recordKey.isElement ? maxTimestampInRow(row) : 0;
-      entries.push({ storageKey: ownedCopy(recordKey.storageKey), timestamp });
+      const writer = record.vv.find((dot) => dot.timestamp === timestamp)?.actor;
+      entries.push({ storageKey: ownedCopy(recordKey.storageKey), timestamp, writer });
     }
     const next = await hints.page(target, entries.at(-1)?.storageKey, hintsPerStep);
     page = next.filter(({ recordKey }) => topLevelKeyId(recordKey) === id);
   }
   const lastKey = entries.at(-1)?.storageKey;
-  entries.sort((a, b) => a.timestamp - b.timestamp);
-  for (let at = 0; at < entries.length; at += hintsPerStep) {
+  const ordered = inDeliveryOrder(entries);
+  for (let at = 0; at < ordered.length; at += hintsPerStep) {
     const found = await Promise.all(
-      entries
+      ordered
         .slice(at, at + hintsPerStep)
         .map(({ storageKey }) => hints.find(target, parseRecordKey(storageKey))),
     );
     yield groupByKey(found.filter((hint) => hint !== undefined));
   }
   return lastKey;
+}
+
+/**
+ * Each writer's first element goes with the metadata, whose resolution must know all the writers to
+ * supersede the elements that follow (provisional-metadata.ts).
+ */
+function inDeliveryOrder(entries: readonly HintPosition[]): readonly HintPosition[] {
+  const firsts = new Map<Actor | undefined, HintPosition>();
+  const others: HintPosition[] = [];
+  for (const entry of entries.toSorted((a, b) => a.timestamp - b.timestamp)) {
+    if (firsts.has(entry.writer)) others.push(entry);
+    else firsts.set(entry.writer, entry);
+  }
+  return [...firsts.values(), ...others];
 }
 
 function groupByKey(page: readonly Hint[]): HintBatch[] {

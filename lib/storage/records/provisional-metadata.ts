@@ -16,6 +16,7 @@ import {
   siblingKind,
 } from '../../model/causal/record.ts';
 import {
+  coversDot,
   emptyVersionVector,
   joinVectors,
   type VersionVector,
@@ -77,10 +78,11 @@ function markOfNewGeneration({ siblings }: Record, nowMs: number): ProvisionalMa
 export function resolveProvisional(current: CurrentRecord): Record {
   const { elements, nowMs, record } = current;
   const { siblings } = withoutCollections(record);
+  const written = withUndelivered(current);
   const outcome = replay(record, elements, nowMs);
-  if (outcome === undefined) return { vv: joinVectors(record.vv, elements), siblings };
+  if (outcome === undefined) return { vv: joinVectors(record.vv, written), siblings };
   const { type, expireAtMs, isExplicit, expiredUpTo } = outcome;
-  const expired = elements
+  const expired = written
     .map(({ actor, timestamp }) => ({ actor, timestamp: Math.min(timestamp, expiredUpTo) }))
     .filter(({ timestamp }) => timestamp > 0);
   const vv = joinVectors(record.vv, expired);
@@ -95,6 +97,17 @@ export function resolveProvisional(current: CurrentRecord): Record {
     expireAtMs,
     bytes,
   });
+}
+
+/** Extends `elements` to the writes that may still be in handoff, which all precede the last mark. */
+function withUndelivered({ elements, nowMs, record }: CurrentRecord): VersionVector {
+  const { vv, siblings } = record;
+  const markedAt = Math.max(...siblings.filter(isProvisional).map(({ dot }) => dot.timestamp));
+  // The mark's clock may run ahead, and writes that are yet to be made must not be covered.
+  const upTo = Math.min(markedAt, timestampFromMs(nowMs) - 1);
+  return elements
+    .filter((dot) => !coversDot(vv, dot))
+    .map(({ actor, timestamp }) => ({ actor, timestamp: Math.max(timestamp, upTo) }));
 }
 
 /** Like `visibleSibling`, but anticipates the resolution, for a reader without the elements. */
@@ -141,11 +154,22 @@ function replay(
   for (const sibling of marked) state = applyExpiryChanges(state, sibling);
   if (!isExpired(state.expireAtMs, nowMs)) return state;
 
-  const expiredUpTo = Math.max(state.expiredUpTo, endOf(state));
+  const expiredUpTo = Math.max(state.expiredUpTo, lastExpiredTimestamp(state, marked));
   const isRecreated = [latest.dot, ...elements].some(({ timestamp }) => timestamp > expiredUpTo);
   if (!isRecreated) return { ...state, expiredUpTo };
   const type = latest.dot.timestamp > expiredUpTo ? typeOf(latest) : state.type;
   return { ...state, type, expireAtMs: 0, isExplicit: false, expiredUpTo };
+}
+
+/**
+ * A writer that knew the expiry wrote before it, even if its timestamps run ahead. But if another
+ * writer went on past the expiry, covering those timestamps would delete the new key's elements.
+ */
+function lastExpiredTimestamp(state: KeyState, marked: readonly Sibling[]): Timestamp {
+  const end = timestampFromMs(state.expireAtMs) - 1;
+  const later = marked.filter(({ dot }) => dot.timestamp > end);
+  if (later.some(({ expireAtMs }) => expireAtMs !== state.expireAtMs)) return end;
+  return Math.max(endOf(state), ...later.map(({ dot }) => dot.timestamp));
 }
 
 function applyExpiryChanges(state: KeyState, sibling: Sibling): KeyState {
