@@ -2,6 +2,7 @@
 
 import { expect } from 'chai';
 import { Deferred } from '../../lib/base/maybe-promise.ts';
+import { readRecordStatus } from '../../lib/storage/records/stored-record.ts';
 import { UpgradeLoad } from '../support/upgrade-load.ts';
 import { loadReleasedNode } from './released-program.ts';
 import type { NodeRelease } from './sim-machine.ts';
@@ -171,6 +172,28 @@ describe('a mixed-version ring', () => {
     for (const node of ring.present) if ((await ring.info(node)).get(field) !== value) return false;
     return true;
   }
+
+  it('refuses sloppy writes and stores none of their forms while a member runs 0.2.0', async () => {
+    const ring = await startRing(1, 5, (node) => node > 0);
+    for (const node of [0, 1, 2]) ring.crash(node, 'process');
+    await ring.time.advance(2000);
+    await ring.run(3, 'CONFIG', 'SET', 'sloppy-increments', 'yes');
+    for (let tag = 0; tag < 40; tag += 1) {
+      const owners = `${await ring.run(3, 'DYN.RING', 'OWNERS', tag)}`;
+      const expected = owners.match(/n[45]/g)?.length === 2 ? /^1$/ : /^-UNAVAILABLE/;
+      for (const command of ['SADD', 'RPUSH', 'INCRBY'])
+        expect(`${await ring.run(3, command, `{${tag}}${command}`, 1)}`).to.match(expected);
+      expect(await ring.run(3, 'SET', tag, 1)).to.equal('+OK');
+    }
+    const states = [3, 4]
+      .flatMap((node) => [...ring.at(node).disk.rows])
+      .filter(([name]) => /^[dh]/.test(name))
+      .map(([, row]) => readRecordStatus(row).state);
+    expect(states)
+      .to.include('load-bearing')
+      .and.not.include('partial')
+      .and.not.include('provisional');
+  });
 
   const { UPGRADES: runs = '1' } = process.env;
   for (let seed = 1; seed <= Number(runs); seed += 1) {
