@@ -13,6 +13,7 @@ import { mutants } from './mutants.ts';
 import { createPlan } from './plan.ts';
 import type { SimPlan } from './plan-types.ts';
 import { type SimOutcome, simulate } from './simulate.ts';
+import { simulateSloppy } from './sloppy.ts';
 
 const smokeRuns = 24;
 /**
@@ -59,6 +60,13 @@ describe('the ring simulator', () => {
       }
     });
   }
+
+  it('finds no lost, duplicated or leftover sloppy writes', async () => {
+    for (let seed = 1; seed <= 12; seed += 1) {
+      const { failures } = await simulateSloppy(seed);
+      expect(failures, `npm run sim -- --only sloppy --seed ${seed}`).to.deep.equal([]);
+    }
+  });
 
   for (const { was, plan } of regressions) {
     it(`finds no violation in the regression plan for: ${was}`, async () => {

@@ -220,10 +220,31 @@ export class WorkloadHarness {
       if (reply === undefined) break;
     }
     wait.untilMs = 0;
-    const requestText = requests.map((words) => words.map(formatWord).join(' ')).join(', ');
-    const last = JSON.stringify(replies.at(-1))?.slice(0, maxTracedChars);
-    this.ring.trace.add(`n${node + 1}`, `${requestText} -> ${last}, sent at ${fromMs}`);
+    this.#trace(node, requests, replies.at(-1), fromMs);
     return replies;
+  }
+
+  /** Like `send`, but pipelines the requests, so any number of replies can be undefined. */
+  async pipeline(node: number, requests: Requests): Promise<readonly unknown[]> {
+    const connection = this.ring.connect(node);
+    const wait = { untilMs: this.ring.time.nowMs + clientTimeoutMs };
+    const aborted = this.#untilCrashOrTimeout(node, wait);
+    const fromMs = this.ring.time.nowMs.toFixed(3);
+    const replies = await Promise.all(
+      requests.map(async (words) => {
+        const reply = await Promise.race([connection.send(...words), aborted]);
+        this.#trace(node, [words], reply, fromMs);
+        return reply;
+      }),
+    );
+    wait.untilMs = 0;
+    return replies;
+  }
+
+  #trace(node: number, requests: Requests, reply: unknown, fromMs: string): void {
+    const requestText = requests.map((words) => words.map(formatWord).join(' ')).join(', ');
+    const replyText = JSON.stringify(reply)?.slice(0, maxTracedChars);
+    this.ring.trace.add(`n${node + 1}`, `${requestText} -> ${replyText}, sent at ${fromMs}`);
   }
 
   async #untilCrashOrTimeout(node: number, wait: { readonly untilMs: number }): Promise<undefined> {
@@ -240,6 +261,14 @@ export class WorkloadHarness {
     const links = side.flatMap((node) =>
       others.flatMap((other) => [[node, other] as const, [other, node] as const]),
     );
+    this.cutLinks(links, forMs);
+  }
+
+  /** Drops the traffic on these directed links for `forMs`. */
+  cutLinks(links: readonly (readonly [from: number, to: number])[], forMs: number): void {
+    const { ring } = this;
+    const names = links.map(([from, to]) => `n${from + 1}>n${to + 1}`);
+    ring.trace.add('network', `cut for ${forMs} ms: ${names.join(' ')}`);
     for (const [from, to] of links) ring.cut(from, to);
     ring.time.timers().after(forMs, () => {
       for (const [from, to] of links) ring.heal(from, to);
@@ -314,10 +343,12 @@ export class WorkloadHarness {
    */
   async healAndConverge(send: (node: number) => Promise<string>): Promise<string | undefined> {
     const { ring } = this;
-    await this.#endFaults();
+    await this.endFaults();
     const endMs = ring.time.nowMs + healMs;
     let before: string | undefined;
     for (;;) {
+      // A leaving node stays until it has handed off its records, which can outlast the change.
+      if (this.#isChanged) await this.#isLayoutStable();
       const results: string[] = [];
       for (const node of ring.present) results.push(await ring.time.run(send(node)));
       const isRefused = results.some((result) => /UNAVAILABLE|CLUSTERDOWN/.test(result));
@@ -329,7 +360,7 @@ export class WorkloadHarness {
     }
   }
 
-  async #endFaults(): Promise<void> {
+  async endFaults(): Promise<void> {
     const { ring } = this;
     ring.droppedKinds.clear();
     for (const a of ring.machines.keys()) for (const b of ring.machines.keys()) ring.heal(a, b);
