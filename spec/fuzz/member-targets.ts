@@ -196,6 +196,7 @@ export const memberTargets: readonly FuzzTarget[] = [
         settings,
         given: ['databases'],
         replace: 'a node',
+        readsNewFormats: true,
       },
     ],
     write: encodeJoinRequest,

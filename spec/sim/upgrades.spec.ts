@@ -2,7 +2,7 @@
 
 import { expect } from 'chai';
 import { Deferred } from '../../lib/base/maybe-promise.ts';
-import { readRecordStatus } from '../../lib/storage/records/stored-record.ts';
+import { isCounterRow, readRecordStatus } from '../../lib/storage/records/stored-record.ts';
 import { UpgradeLoad } from '../support/upgrade-load.ts';
 import { loadReleasedNode } from './released-program.ts';
 import type { NodeRelease } from './sim-machine.ts';
@@ -193,6 +193,37 @@ describe('a mixed-version ring', () => {
       .to.include('load-bearing')
       .and.not.include('partial')
       .and.not.include('provisional');
+  });
+
+  it('merges increments once the last member is upgraded, and then refuses 0.2.0', async () => {
+    const upgraded = new Set([0, 1]);
+    const ring = await startRing(1, 3, (node) => upgraded.has(node));
+    const holdsCounters = (): boolean =>
+      [...ring.at(0).disk.rows].some(([name, row]) => name.startsWith('d') && isCounterRow(row));
+    const incrementAll = async (expected: number): Promise<void> => {
+      for (const key of keys) expect(await ring.run(0, 'INCR', key)).to.equal(expected);
+      await ring.time.advance(2000);
+    };
+    const restartLast = async (): Promise<void> => {
+      await ring.time.run(ring.stop(2));
+      await ring.time.run(ring.start(2));
+      await ring.time.advance(2000);
+    };
+    await incrementAll(1);
+    expect(holdsCounters()).to.equal(false);
+    upgraded.add(2);
+    await restartLast();
+    await incrementAll(2);
+    expect(holdsCounters()).to.equal(true);
+
+    await ring.time.run(ring.join(3, [0]));
+    expect(`${ring.at(3).startError}`).to.include('upgrade the joining node');
+    upgraded.delete(2);
+    await restartLast();
+    expect(`${ring.at(2).startError}`).to.include('a format that this version does not support');
+    upgraded.add(2);
+    await ring.time.run(ring.start(2));
+    expect(await ring.run(2, 'DYN.GET', 'a', 'LOCAL')).to.have.deep.property('1', ['2']);
   });
 
   const { UPGRADES: runs = '1' } = process.env;

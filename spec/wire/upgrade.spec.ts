@@ -113,7 +113,8 @@ for (const release of [oldestRelease, protocol1Release]) {
     });
 
     it('counts as down in an upgraded ring, until a majority is rolled back', async () => {
-      const programs: (string | undefined)[] = [];
+      const previous = buildRelease(previousRelease);
+      const programs = [undefined, previous, previous];
       ring = await RingProcess.start({ nodes: 3, directives, program: (index) => programs[index] });
       const node = ring.node(0);
       await ring.node(2).kill('SIGTERM');

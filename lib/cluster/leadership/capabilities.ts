@@ -22,6 +22,7 @@ import { noop } from '../../base/maybe-promise.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import { nodeMetadataKey } from '../../storage/engine/keys.ts';
 import { encodeNodeMetadata } from '../../storage/engine/node-metadata.ts';
+import { guardRow } from '../../storage/engine/row.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import { corruptRow, readMetadataRow } from '../membership/mirrored-rows.ts';
 
@@ -68,6 +69,11 @@ export function hasCapability(capabilities: CapabilitySet, capability: Capabilit
   return (capabilities & (1 << capabilityNames.indexOf(capability))) !== 0;
 }
 
+/** True if members with this common set write data that 0.2.0 cannot read. */
+function allowsNewFormats(common: CapabilitySet): boolean {
+  return hasCapability(common, 'sloppy-writes') || hasCapability(common, 'counters');
+}
+
 export interface MemberCapabilitiesOptions {
   /** The last known set of capabilities common to all members. */
   readonly common: CapabilitySet;
@@ -95,6 +101,11 @@ export class MemberCapabilities {
   /** The capabilities that all members support, as far as this node knows. */
   get common(): CapabilitySet {
     return this.#common;
+  }
+
+  /** True if the ring may hold data that 0.2.0 cannot read. */
+  get usesNewFormats(): boolean {
+    return allowsNewFormats(this.#persisted);
   }
 
   of(member: number): CapabilitySet {
@@ -140,5 +151,8 @@ export function saveCommonCapabilities(
   common: CapabilitySet,
 ): void {
   const bytes = new ByteWriter(8).varint(common).finish();
-  store.write([encodeNodeMetadata(rowName, bytes, hashes.crc32)]).listen(noop, noop);
+  const change = encodeNodeMetadata(rowName, bytes, hashes.crc32);
+  // Version 0.2.0 reads this row at startup, before it could misread any data.
+  if (allowsNewFormats(common)) guardRow(change.key, change.row as Buffer, hashes.crc32);
+  store.write([change]).listen(noop, noop);
 }

@@ -5,7 +5,7 @@
  *                 text: member expected at the receiver's address | text: host that was dialled
  *   offer         u8 2 | varint length | identity, with the receiver's node id | ring
  *   join          u8 2 | id (20) | member info | settings: text, varints partitions, databases, n
- *                 | u8 bitmask of explicit settings, plus `versionBits`
+ *                 | u8 bitmask of explicit settings, plus `versionBits` and `newFormatsBit`
  *                 | text: the member to replace
  *
  * The ring tag identifies a ring without revealing its key.
@@ -61,12 +61,15 @@ export interface JoinRequest {
   readonly given: readonly string[];
   /** Name or ID of the dead member to replace, or an empty string. */
   readonly replace: string;
+  /** False if the joining node runs 0.2.0, or a member that does has forwarded the request. */
+  readonly readsNewFormats: boolean;
 }
 
 const format = 2;
 const tagBytes = 8;
 /** Tells a 0.2.0 member that this node supports collections (128) and refuses protocol 1 (64). */
 const versionBits = 128 | 64;
+const newFormatsBit = 32;
 const flags = { bootstrap: 1, inRing: 2, listsYou: 4, removedYou: 8 } as const;
 
 export function ringTagOf(ringKey: Buffer, hashes: Hashes): Buffer {
@@ -142,7 +145,12 @@ export function encodeJoinRequest(request: JoinRequest): Buffer {
     .varint(partitions)
     .varint(databases)
     .varint(n)
-    .byte(bits.reduce((mask, bit) => mask | bit, versionBits))
+    .byte(
+      bits.reduce(
+        (mask, bit) => mask | bit,
+        versionBits | (request.readsNewFormats ? newFormatsBit : 0),
+      ),
+    )
     .lengthPrefixed(Buffer.from(replace))
     .finish();
 }
@@ -161,7 +169,7 @@ export function decodeJoinRequest(bytes: Buffer): JoinRequest {
   reader.expectEnd();
   const given = ringDirectives.filter((_, at) => (mask & (1 << at)) !== 0);
   const settings = { clusterName, partitions, databases, n };
-  return { id, info, settings, given, replace };
+  return { id, info, settings, given, replace, readsNewFormats: (mask & newFormatsBit) !== 0 };
 }
 
 function checkFormat(reader: ByteReader): void {

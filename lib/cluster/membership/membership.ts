@@ -36,6 +36,8 @@ export interface MembershipDeps {
 }
 
 export interface MembershipOptions {
+  /** True if the ring may hold data that 0.2.0 cannot read. */
+  usesNewFormats?(): boolean;
   /** How long a member may be unresponsive before it is marked down. */
   readonly silenceMs: number;
   /** Builds the body of an outgoing ping. */
@@ -139,7 +141,12 @@ export class Membership {
     };
     this.changes = new RingChanges({ ...sharedDeps, consensus: this.#consensus });
     const { changes } = this;
-    this.#admission = new JoinAdmission({ ...sharedDeps, transport, changes });
+    this.#admission = new JoinAdmission({
+      ...sharedDeps,
+      transport,
+      changes,
+      usesNewFormats: () => options.usesNewFormats?.() === true,
+    });
   }
 
   /** Starts all components. The node then answers pings, so peers see it as up. */

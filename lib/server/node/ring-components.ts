@@ -111,15 +111,16 @@ export async function createRingComponents(
   const { system, store, topology } = deps;
   const late: LateBindings = {};
   const opened = await readStartupBatchNumber(store);
+  const capabilities = await loadCapabilities(deps, late);
   const membership = await Membership.create(deps, deps, {
     silenceMs: getPeerSilenceMs(deps),
     ping: () => late.pings?.body() ?? emptyBytes,
     onPing: (member, body, sentAfterMs) => late.pings?.receive(member, body, sentAfterMs),
     numberOf: (id) => late.ring?.numberOf(id),
     onDiskRollback: () => hooks.onDiskRollback(),
+    usesNewFormats: () => capabilities.usesNewFormats,
     onStateChange: () => late.ring?.notifyChange(),
   });
-  const capabilities = await loadCapabilities(deps, late);
   const terms = new MemberTerms(system.clock);
   const ring = new RingView(topology, {
     health: membership.health,

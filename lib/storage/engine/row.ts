@@ -2,11 +2,12 @@
  * The checksummed ("sealed") row format, used for every stored value except the empty cleanup index
  * entries.
  *
- *   u8 format (1) | body | u32 crc32 of the storage key, format and body
+ *   u8 format (1 or 2) | body | u32 crc32 of the storage key, format and body
  *
  * The checksum covers the key, so it detects a valid row under the wrong key as well as a flipped
  * bit. LevelDB notices neither. A row with a bad checksum is reported as corrupt, never as missing.
  */
+
 import { allocPooled, readU32, writeU32 } from '../../base/bytes.ts';
 import { computeCrc32 } from '../../base/crc32.ts';
 import { StoreError } from '../../base/errors.ts';
@@ -15,6 +16,8 @@ import { StoreError } from '../../base/errors.ts';
 export type Crc32 = (bytes: Uint8Array, seed?: number) => number;
 
 const rowFormat = 1;
+/** Has the layout of format 1. Releases before 0.3.0 refuse to read it. */
+const guardRowFormat = 2;
 /** A row's body extends from this offset to `rowBodyEnd`. */
 export const rowBodyStart = 1;
 const crcBytes = 4;
@@ -51,6 +54,12 @@ export function writeRowChecksum(key: Buffer, row: Buffer, crc32: Crc32): void {
   writeU32(row, crcOf(key, row, crc32), rowBodyEnd(row));
 }
 
+/** Marks a row so that a release before 0.3.0 exits when it reads it. */
+export function guardRow(key: Buffer, row: Buffer, crc32: Crc32): void {
+  row[0] = guardRowFormat;
+  writeRowChecksum(key, row, crc32);
+}
+
 /**
  * True if the row's checksum is valid for this key. Throws `format` for an intact row in a newer
  * format.
@@ -58,7 +67,8 @@ export function writeRowChecksum(key: Buffer, row: Buffer, crc32: Crc32): void {
 export function isRowIntact(key: Buffer, row: Buffer, crc32: Crc32): boolean {
   if (row.length < minRowBytes) return false;
   if (crcOf(key, row, crc32) !== readU32(row, rowBodyEnd(row))) return false;
-  if (row[0] !== rowFormat) throw new StoreError('format', `row format ${row[0]}`);
+  if (row[0] !== rowFormat && row[0] !== guardRowFormat)
+    throw new StoreError('format', `row format ${row[0]}`);
   return true;
 }
 
