@@ -2,6 +2,7 @@
  * Checks the source text of lib/ for import direction, cycles, injected I/O, purity and stale file
  * references. Each check also runs on a deliberate violation to prove that it can fail.
  */
+
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, posix, relative } from 'node:path';
 import { expect } from 'chai';
@@ -87,7 +88,7 @@ const ambient =
   /\b(Date\.now|new Date|Math\.random|setTimeout|setInterval|setImmediate|performance\.|process\.|queueMicrotask|console\.)/;
 
 const pure =
-  /^(base(?!\/runtime)|redis|model\/(causal|ring|strings))\/|(peer-frames|local-health|rumour-queue|suspicion-timeout|paxos|-quorum-tracker|-core)\.ts$/;
+  /^(base(?!\/runtime)|redis|model\/(causal|counters|ring|strings))\/|(peer-frames|local-health|rumour-queue|suspicion-timeout|paxos|-quorum-tracker|-core)\.ts$/;
 /** Exempt from the purity check, because base/maybe-promise.ts bridges promises and synchronous values. */
 const promiseAllowed = new Set(['base/maybe-promise.ts']);
 

@@ -13,6 +13,7 @@ import {
 } from '../../lib/cluster/transport/peer-frames.ts';
 import { decodeBatch, encodeBatch } from '../../lib/commands/forwarding/forwarded-batch.ts';
 import { decodeRecord, recordBytes, writeRecord } from '../../lib/model/causal/record-codec.ts';
+import type { ShareReport } from '../../lib/model/counters/folding.ts';
 import { encodeEndpoint } from '../../lib/model/ring/client-endpoint.ts';
 import { SlotSet } from '../../lib/model/ring/slot-set.ts';
 import { decodeUpdate, updateBytes, writeUpdate } from '../../lib/model/strings/update-codec.ts';
@@ -27,9 +28,14 @@ import { decodeReply, encodeReply } from '../../lib/redis/resp/reply-codec.ts';
 import {
   decodeLeafHashes,
   decodePurgeEntries,
+  decodeShareReport,
+  decodeSharesRequest,
   encodeLeafHashes,
   encodePurgeEntries,
+  encodeShareReport,
+  encodeSharesRequest,
   purgeActions,
+  type ReaperRequest,
 } from '../../lib/replication/antientropy/reaper-messages.ts';
 import {
   decodeDifferingPartitions,
@@ -79,7 +85,9 @@ import {
   encodeTransferRequest,
 } from '../../lib/replication/handoff/transfer-messages.ts';
 import { FlushTimestamps } from '../../lib/storage/records/flush-timestamps.ts';
+import { KeyLocator, type RecordKey } from '../../lib/storage/records/record-key.ts';
 import type { Replica } from '../../lib/storage/replica/replica.ts';
+import { sampleCounterRecords, sampleCounters } from '../model/counters/samples.ts';
 import {
   clock,
   generateArray,
@@ -213,7 +221,7 @@ export const peerTargets: readonly FuzzTarget[] = [
   },
   streamTarget('frames', [framesOf(0), framesOf(40), framesOf(2, 2500)], readFrames, framesOf),
   codecTarget('record', {
-    values: [...records, sampleRecord(20)],
+    values: [...records, ...sampleCounterRecords, sampleRecord(20)],
     write: (record) => encodeWith(recordBytes(record), (to) => writeRecord(to, 0, record)),
     read: (bytes) => decodeRecord(bytes),
     canonical: true,
@@ -386,6 +394,20 @@ export const peerTargets: readonly FuzzTarget[] = [
     })),
     write: ({ version, entries }) => encodeLeafHashes(version, entries),
     read: decodeLeafHashes,
+  }),
+  codecTarget<ReaperRequest<RecordKey>>('shares request', {
+    values: [
+      { version: 3, entries: [new KeyLocator(Buffer.alloc(16)).locate(0, Buffer.from('k'))] },
+    ],
+    write: ({ version, entries }) => encodeSharesRequest(version, entries[0] as RecordKey),
+    read: decodeSharesRequest,
+    errors: keyedMessageErrors,
+  }),
+  codecTarget<ShareReport>('share report', {
+    values: sampleCounters.map((counter) => ({ counter, activeActors: [1, 2] })),
+    write: encodeShareReport,
+    read: decodeShareReport,
+    canonical: true,
   }),
 ];
 

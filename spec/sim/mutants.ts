@@ -5,6 +5,7 @@
  */
 
 import { collectionMutants } from './collection-mutants.ts';
+import { counterMutants } from './counter-mutants.ts';
 import { linearMutants } from './linear-mutants.ts';
 import { multiKeyMutants } from './multi-key-mutants.ts';
 import type { Mutant } from './mutant-types.ts';
@@ -462,6 +463,7 @@ export const mutants: readonly Mutant[] = [
     ],
   },
   ...collectionMutants,
+  ...counterMutants,
   ...transactionMutants,
   ...multiKeyMutants,
   ...linearMutants,

@@ -6,6 +6,7 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { applyMutant } from '../../sim/apply-mutant.ts';
+import { counterMutants } from '../../sim/counter-mutants.ts';
 import type { Mutant } from '../../sim/mutant-types.ts';
 
 export const brokenBuilds: readonly Mutant[] = [
@@ -81,6 +82,7 @@ export const brokenBuilds: readonly Mutant[] = [
       },
     ],
   },
+  ...counterMutants.filter(({ name }) => name === 'lost-increments'),
 ];
 
 export interface BrokenBuild {

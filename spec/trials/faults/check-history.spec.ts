@@ -58,14 +58,19 @@ describe('the history checker', () => {
       atMs: 0,
       endMs: 1,
     } as const;
-    expect(checkHistory([increment], [lastRead('counter:1', '1')]).miscounted).to.deep.equal([]);
-    expect(checkHistory([increment], [lastRead('counter:1', '2')]).miscounted).to.have.length(1);
+    expect(checkHistory([increment], [lastRead('counter:1', '1')])).to.deep.include({
+      lost: [],
+      wrong: [],
+    });
+    expect(checkHistory([increment], [lastRead('counter:1', '0')]).lost).to.have.length(1);
+    expect(checkHistory([increment], [lastRead('counter:1', '2')]).wrong).to.have.length(1);
   });
 
   it('reports bank accounts whose total balance has changed', () => {
     const history = [written('bank:1', 'a'), lastRead('bank:1', '-3', '0', '3')];
     const found = checkHistory(history, [lastRead('bank:1', '-3', '1', '3')]);
-    expect(found.miscounted).to.have.length(1);
+    expect(found.lost).to.have.length(1);
+    expect(checkHistory([lastRead('bank:1', '-3', '0')], []).miscounted).to.have.length(1);
   });
 });
 

@@ -19,8 +19,8 @@ export interface Findings {
   /** Number of reads that missed a write acknowledged before the read started. */
   readonly stale: number;
   /**
-   * Counters that are out of bounds and accounts whose total has changed. These are tolerated for
-   * faults during which nodes disagree on which nodes are up.
+   * Reads of accounts that saw part of a transfer. These are tolerated for faults during which nodes
+   * disagree on which nodes are up.
    */
   readonly miscounted: readonly string[];
   /** Largest number of removed items that reappeared in one cart through a sibling. */
@@ -84,6 +84,8 @@ const rules: ReadonlyMap<string, Rule> = new Map([
   ['siblings', checkSiblingsKey],
   ['cart', checkCartKey],
   ['counter', checkCounterKey],
+  ['field-counter', checkCounterKey],
+  ['score-counter', checkCounterKey],
   ['basket', checkSetKey],
   ['session', checkSessionKey],
   ['queue', checkQueueKey],
@@ -165,17 +167,23 @@ function checkCounterKey({ key, changes, last }: KeyHistory, totals: Totals): vo
   const [least, most] = counterBounds(changes);
   const counts = last.map(({ found }) => Number(found?.[0] ?? 0));
   const outOfBounds = counts.find((count) => count < least || count > most);
-  if (outOfBounds !== undefined)
-    totals.miscounted.push(`${key} is ${outOfBounds}, expected ${least}..${most}`);
+  if (outOfBounds === undefined) return;
+  const findings = outOfBounds < least ? totals.lost : totals.wrong;
+  findings.push(`${key} is ${outOfBounds}, expected ${least}..${most}`);
 }
 
 /** Checks that transfers keep the total balance at zero. */
 function checkBankKey({ key, reads, last }: KeyHistory, totals: Totals): void {
-  for (const { found = [], node, atMs } of [...reads, ...last]) {
+  checkBalances(key, reads, totals.miscounted);
+  checkBalances(key, last, totals.lost);
+}
+
+function checkBalances(key: string, reads: readonly Operation[], findings: string[]): void {
+  for (const { found = [], node, atMs } of reads) {
     const sum = found.reduce((total, balance) => total + Number(balance), 0);
     if (sum === 0) continue;
     const when = `after ${(atMs / 1000).toFixed(1)} s`;
-    totals.miscounted.push(`${key} had ${found.join(' + ')} = ${sum} at n${node + 1} ${when}`);
+    findings.push(`${key} had ${found.join(' + ')} = ${sum} at n${node + 1} ${when}`);
     // Every later read would report the same lost update again.
     return;
   }

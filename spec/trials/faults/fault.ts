@@ -15,8 +15,8 @@ export interface Fault {
   readonly fixtures?: readonly FaultFixture[];
   readonly directives?: readonly string[];
   /**
-   * True if all nodes agree on which nodes are up during this fault, so counters and account totals
-   * must stay exact.
+   * True if all nodes agree on which nodes are up during this fault, so every read of the
+   * accounts must show the right total.
    */
   readonly hasConsistentLiveness?: boolean;
   /**

@@ -1,4 +1,5 @@
 /** Network faults: partitions, latency, low bandwidth, connection resets and packet loss. */
+
 import { partitionNodes, reconnectNodes } from '../namespaces.ts';
 import type { LinkCondition } from '../peer-links.ts';
 import { sleep } from '../sleep.ts';
@@ -50,6 +51,7 @@ export const networkFaults: readonly Fault[] = [
       [3, 4],
     ],
   ),
+  linkFault('one-link', 'the link between two nodes is cut', 0, isCut, () => [[0], [1]]),
   {
     name: 'one-way',
     summary: 'one node can receive but cannot send',

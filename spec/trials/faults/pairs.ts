@@ -1,4 +1,5 @@
 /** Picks pairs of simultaneous faults at random from a seed. */
+
 import { SeededRandom } from '../../sim/seeded-random.ts';
 import type { Fault } from './fault.ts';
 
@@ -24,5 +25,7 @@ function areCompatible(one: Fault, other: Fault): boolean {
   const equipment = [...(one.fixtures ?? []), ...(other.fixtures ?? [])];
   // These fixtures conflict, because both set the nodes' peer addresses.
   if (equipment.includes('links') && equipment.includes('cables')) return false;
+  // With W = 1, a second fault could destroy the only copy of a write.
+  if ([one, other].some(({ directives }) => directives?.includes('--quorum'))) return false;
   return one.victims + other.victims <= maxVictims;
 }

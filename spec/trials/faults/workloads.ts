@@ -2,6 +2,7 @@
  * Client workloads for the fault suite. Each uses few keys, so that its clients contend. A client
  * connects to one node and runs one operation at a time.
  */
+
 import type { WorkloadClient } from '../../support/steady-load.ts';
 import { pickRandom } from '../trial.ts';
 import { encodeCart, mergeCartItems } from './cart.ts';
@@ -65,6 +66,8 @@ export const workloads: readonly Workload[] = [
     run: ({ journal, node, connection, key }) =>
       journal.record({ node, action: 'increment', key }, () => connection.incr(key)),
   },
+  elementCounter('field-counter', 'HGET', ['HINCRBY', 'count', '1']),
+  elementCounter('score-counter', 'ZSCORE', ['ZINCRBY', '1', 'count']),
   {
     name: 'basket',
     keysCount: 20,
@@ -106,6 +109,26 @@ export const workloads: readonly Workload[] = [
     run: (step) => (Math.random() < 0.3 ? balances(step) : transfer(step)),
   },
 ];
+
+/** Creates a workload that increments the element `count` of a collection. */
+function elementCounter(
+  name: string,
+  read: string,
+  [increment = '', ...args]: readonly string[],
+): Workload {
+  return {
+    name,
+    keysCount: 5,
+    read: ({ journal, node, connection, key }) =>
+      journal.record({ node, action: 'read', key }, async () => [
+        `${(await connection.call(read, key, 'count')) ?? 0}`,
+      ]),
+    run: ({ journal, node, connection, key }) =>
+      journal.record({ node, action: 'increment', key }, () =>
+        connection.call(increment, key, ...args),
+      ),
+  };
+}
 
 /** Reads a key using the workload named by its prefix. Keys with any other prefix are strings. */
 export function readEntireKey(step: WorkloadStep): Promise<Operation> {
