@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { antiEntropyKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
 import {
   counterCommands,
   largestRowBytes,
@@ -207,6 +208,53 @@ describe('a string counter with concurrent siblings', () => {
       after: [['DECR', 'k']],
     });
     expect(await ring.run(0, 'GET', 'k')).to.equal('9223372036854775806');
+  });
+});
+
+describe('counters in a healthy ring', () => {
+  it('reply like the plain values of a single node', async () => {
+    const single = await new SimRing(9, { nodes: 1 }).bootstrap();
+    const ring = await new SimRing(9, { nodes: 3 }).bootstrap();
+    const random = ring.time.stream('commands');
+    const amounts = [
+      '1',
+      '-7',
+      '0',
+      '0.1',
+      '-0.0',
+      '3.0e3',
+      '1.0e-20',
+      '1.7e308',
+      '1.0e4000',
+      'inf',
+      '-inf',
+      'text',
+      '9223372036854775807',
+      '-9223372036854775808',
+    ];
+    for (let left = 1000; left > 0; left -= 1) {
+      const [key, { add, set, remove, read }] = random.pick(Object.entries(counterCommands));
+      const words = random.pick([add, add, add, add, set, remove, read])(key, random.pick(amounts));
+      expect(await ring.run(left % 3, ...words), words.join(' ')).to.deep.equal(
+        await single.run(0, ...words),
+      );
+    }
+  });
+
+  it('are replaced by a SET on a coordinator that has missed increments', async () => {
+    const ring = await new SimRing(9, {
+      nodes: 3,
+      directives: { 'hint-quota-bytes': '0' },
+    }).bootstrap();
+    const [coordinator = 0, other = 0] = await ownersOf(ring);
+    ring.droppedKinds.add(antiEntropyKinds.roots);
+    await ring.time.run(ring.stop(coordinator));
+    await runAll(ring, other, [['INCRBY', 'k', 1000]]);
+    await ring.startAll();
+    await ring.time.advance(15_000);
+    expect(await ring.run(coordinator, 'DYN.GET', 'k', 'LOCAL')).to.have.deep.property('1', []);
+    await runAll(ring, coordinator, [['SET', 'k', 5]]);
+    await expectCount(ring, ['GET', 'k'], 5);
   });
 });
 
