@@ -5,7 +5,7 @@ import { RedisError } from '../../base/errors.ts';
 import { toHashableString } from '../../base/hashable.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import { counterType } from '../../model/counters/amounts.ts';
-import { fitsInt64, numberIfExact, parseInt64 } from '../../model/strings/integers.ts';
+import { addInt64, parseInteger } from '../../model/strings/integers.ts';
 import {
   addLongDoubles,
   formatLongDouble,
@@ -104,13 +104,13 @@ const hdel: ElementsHandler = (fields, call, args) => {
 const hincrby: ElementsHandler = (fields, call, args) => {
   const by = parseInt64Argument(argument(args, 3));
   const name = mapKey(argument(args, 2));
-  const value = parseInt64(fromMapKeyPooled(fields.get(name) ?? '0'));
+  const value = parseInteger(fromMapKeyPooled(fields.get(name) ?? '0'));
   if (value === undefined) throw new RedisError('ERR hash value is not an integer');
-  const sum = value + by;
-  if (!fitsInt64(sum)) throw new RedisError('ERR increment or decrement would overflow');
+  const sum = addInt64(value, by);
+  if (sum === undefined) throw new RedisError('ERR increment or decrement would overflow');
   fields.set(name, sum.toString(), counterType.integer);
   notifyCollectionChanged(call, argument(args, 1), hashEvent('hincrby'), fields);
-  return numberIfExact(sum);
+  return sum;
 };
 
 function parseFiniteIncrement(increment: Buffer): LongDouble {

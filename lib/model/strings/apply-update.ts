@@ -7,9 +7,10 @@
  * and `persist` change only the expiry. For GT and LT, a value without an expiry has an infinite
  * TTL.
  */
+
 import { emptyBytes, fromMapKeyPooled } from '../../base/bytes.ts';
 import { notAnInteger } from '../../base/errors.ts';
-import { fitsInt64, parseInt64 } from './integers.ts';
+import { addInt64, parseInteger } from './integers.ts';
 import { addLongDoubles, formatLongDouble, parseLongDouble } from './long-double.ts';
 import type { ExpireCondition, Update, UpdateEffect, UpdateKind, VisibleValue } from './update.ts';
 
@@ -83,10 +84,10 @@ const rules: Rules = {
   },
 
   increment({ by }, { current }) {
-    const value = parseInt64(current?.bytes ?? zeroText);
+    const value = parseInteger(current?.bytes ?? zeroText);
     if (value === undefined) return notIntegerError;
-    const sum = value + by;
-    return fitsInt64(sum) ? replaceValue(current, fromMapKeyPooled(sum.toString())) : overflow;
+    const sum = addInt64(value, by);
+    return sum === undefined ? overflow : replaceValue(current, fromMapKeyPooled(sum.toString()));
   },
 
   'increment-float'({ by }, { current }) {

@@ -55,6 +55,19 @@ function parseDigits(text: Uint8Array): number | bigint | undefined {
   return fitsInt64(big) ? big : undefined;
 }
 
+/** Returns undefined if the sum overflows 64 bits. Safe integers avoid the cost of bigints. */
+export function addInt64(value: number | bigint, by: bigint): number | bigint | undefined {
+  const small = Number(by);
+  if (
+    typeof value === 'number' &&
+    Number.isSafeInteger(small) &&
+    Number.isSafeInteger(value + small)
+  )
+    return value + small;
+  const sum = BigInt(value) + by;
+  return fitsInt64(sum) ? numberIfExact(sum) : undefined;
+}
+
 export function fitsInt64(value: bigint): boolean {
   return value >= int64Min && value <= int64Max;
 }

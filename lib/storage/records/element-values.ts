@@ -31,6 +31,8 @@ export function winningElementSibling(
   cleared: VersionVector,
   siblings: readonly Sibling[],
 ): Sibling | undefined {
+  const only = siblings.length === 1 ? siblings[0] : undefined;
+  if (only?.kind === siblingKind.value && !coversDot(cleared, only.dot)) return only;
   const uncovered = uncoveredValues(cleared, siblings);
   const winner = winningSibling(uncovered);
   if (winner?.kind !== siblingKind.tombstone) return winner;
