@@ -4,6 +4,7 @@
  */
 
 import { execFileSync } from 'node:child_process';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { applyMutant } from '../../sim/apply-mutant.ts';
 import { counterMutants } from '../../sim/counter-mutants.ts';
@@ -94,6 +95,9 @@ export interface BrokenBuild {
 export async function createBrokenBuild(name: string): Promise<BrokenBuild> {
   const { directory, remove } = await applyMutant(name, brokenBuilds);
   const bundle = join(directory, 'scripts', 'bundle.sh');
+  // The script copies the type declarations, which these builds do not need.
+  mkdirSync(join(directory, 'dist'), { recursive: true });
+  writeFileSync(join(directory, 'dist', 'index.d.ts'), '');
   execFileSync('npx', ['--no', '--', 'sh', bundle], { cwd: directory, stdio: 'inherit' });
   return { entry: join(directory, 'dist', 'main.js'), remove };
 }
