@@ -20,6 +20,7 @@ import { changesRing } from './ring-changes.ts';
 import { simulateSessions } from './sessions.ts';
 import { type SimOutcome, simulate } from './simulate.ts';
 import { type PlanSizeName, planSizeOf, planSizes } from './sizes.ts';
+import { simulateSloppy } from './sloppy.ts';
 import { simulateStartups } from './startups.ts';
 import { simulateTransfers } from './transfers.ts';
 
@@ -35,6 +36,7 @@ const workloads = {
   overwrites: simulateOverwrites,
   queues: simulateQueues,
   sessions: simulateSessions,
+  sloppy: simulateSloppy,
   startups: simulateStartups,
   transfers: simulateTransfers,
 } as const;

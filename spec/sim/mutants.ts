@@ -10,6 +10,7 @@ import { linearMutants } from './linear-mutants.ts';
 import { multiKeyMutants } from './multi-key-mutants.ts';
 import type { Mutant } from './mutant-types.ts';
 import { pipelineMutants } from './pipeline-mutants.ts';
+import { sloppyMutants } from './sloppy-mutants.ts';
 import { transactionMutants } from './transaction-mutants.ts';
 
 export const mutantRuns = 1000;
@@ -468,4 +469,5 @@ export const mutants: readonly Mutant[] = [
   ...multiKeyMutants,
   ...linearMutants,
   ...pipelineMutants,
+  ...sloppyMutants,
 ];

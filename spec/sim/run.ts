@@ -10,8 +10,8 @@
  *   --only KIND    run only one kind of plan:
  *                    small, usual, large, swinging, patient: one plan size (sizes.ts)
  *                    changing: plans that change the ring
- *                    amnesia, carts, counters, multi-key, overwrites, queues, sessions, transfers:
- *                      application workloads (workload-harness.ts)
+ *                    amnesia, carts, counters, multi-key, overwrites, queues, sessions, sloppy,
+ *                      transfers: application workloads (workload-harness.ts)
  *                    linear: linearizability tests (linear-plan.ts); for a single scenario, use
  *                      linear-healthy, -crowd, -pauses, -restarts, -clocks or -distances
  *                    bootstrap: create a ring from partial DNS answers
