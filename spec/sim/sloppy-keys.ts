@@ -85,8 +85,8 @@ export class TrackedKey {
     if (outcome === 'acknowledged') for (const item of this.initial) this.removed.add(item);
   }
 
-  /** Returns the violations in the final contents, length and TTL. */
-  check([contents, count, ttl]: readonly unknown[]): string[] {
+  /** Returns the violations in the final contents, length and TTL. A flush removes the expiry. */
+  check([contents, count, ttl]: readonly unknown[], mayBeFlushed: boolean): string[] {
     const items = itemsIn(contents);
     const failures: string[] = [];
     if (count !== items.length) failures.push(`S1: length ${count} for ${items.length} items`);
@@ -94,7 +94,7 @@ export class TrackedKey {
       const copies = items.filter((other) => other === item).length;
       const isAcknowledged = outcome === 'acknowledged';
       const hasExpired = isAcknowledged && untilMs + maxTimestampLeadMs < this.expiresAtMs;
-      const isRemoved = hasExpired || this.removed.has(item);
+      const isRemoved = (hasExpired && !mayBeFlushed) || this.removed.has(item);
       const mayBeAbsent =
         isRemoved || this.maybeRemoved.has(item) || fromMs <= this.#clearedUntilMs;
       if (copies > 1) failures.push(`S1: ${item} is duplicated`);

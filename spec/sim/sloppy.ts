@@ -12,7 +12,7 @@
  */
 
 import { parseRecordKey } from '../../lib/storage/records/record-key.ts';
-import { isProvisionalRow } from '../../lib/storage/records/stored-record.ts';
+import { isProvisionalRow, maxTimestampInRow } from '../../lib/storage/records/stored-record.ts';
 import type { SeededRandom } from './seeded-random.ts';
 import type { SimRing } from './sim-ring.ts';
 import type { SimOutcome } from './simulate.ts';
@@ -20,6 +20,7 @@ import {
   type CollectionType,
   collectionTypes,
   itemsIn,
+  type KeyRole,
   keyRoles,
   type Outcome,
   outcomeOf,
@@ -37,6 +38,7 @@ import {
 const longTtlSeconds = 100_000;
 /** Time after which all nodes have noticed a fault. */
 const detectionMs = 2000;
+const reconnectMs = 4000;
 /** Time for which a request may still execute after its client has given up. */
 const lateExecutionMs = 10_000;
 /** More items than hinted handoff delivers at once. */
@@ -96,8 +98,15 @@ class SloppyWorkload {
   async run(): Promise<WorkloadResult> {
     const { time } = this.#ring;
     await time.run(this.#populate());
-    if (this.#random.chance(0.5)) await time.run(this.#checkAvailability());
-    else if (this.#random.chance(0.3)) await time.run(this.#checkHandoffOrder());
+    // Most runs begin with a schedule that random faults rarely produce.
+    const opening = this.#random.pick([
+      () => this.#checkAvailability(),
+      () => this.#checkHandoffOrder(),
+      () => this.#writeAcrossExpiry(),
+      () => this.#drainOvertakenWrite(),
+      () => Promise.resolve(),
+    ]);
+    await time.run(opening());
     const hotKey = this.#random.pick(this.#keys);
     const clients = Promise.all(this.#nodes.map((node) => this.#runClient(node, hotKey)));
     await time.run(this.#injectFaults());
@@ -167,22 +176,60 @@ class SloppyWorkload {
     const healsAtMs = this.#ring.time.nowMs + 2 * detectionMs;
     harness.isolate(owners, 2 * detectionMs);
     await harness.sleep(detectionMs);
-    await this.#add(
-      this.#random.pick(this.#nodes.filter((node) => !owners.includes(node))),
-      key,
-      manyItems,
-    );
+    await this.#add(this.#pickOther(owners), key, manyItems);
     if (this.#ring.time.nowMs >= healsAtMs) return;
     await harness.sleep(healsAtMs - this.#ring.time.nowMs);
-    while (this.#ring.time.nowMs < healsAtMs + detectionMs) {
-      const items = itemsIn(await harness.send(this.#random.pick(owners), [key.command('read')]));
-      if (items.length === key.additions.length) return;
-      const skipped = key.additions
-        .slice(0, items.length)
-        .find(({ item }) => !items.includes(item));
-      if (skipped) this.#failures.push(`S7: ${skipped.item} was overtaken in ${key.name}`);
-      await harness.sleep(5);
+    const { disk } = this.#ring.at(this.#random.pick(owners));
+    let stored: readonly number[] = [];
+    while (
+      stored.length < key.additions.length &&
+      this.#ring.time.nowMs < healsAtMs + reconnectMs
+    ) {
+      await harness.sleep(0.5);
+      const next = elementTimestamps(disk.rows, key.name);
+      if (stored.some((timestamp, at) => timestamp !== next[at]))
+        this.#failures.push(`S7: an item was overtaken in ${key.name}`);
+      stored = next;
     }
+  }
+
+  async #writeAcrossExpiry(): Promise<void> {
+    const key = this.#keyWith('expiring');
+    const owners = await this.#ownersOf(0, key.name);
+    const untilExpiredMs = key.expiresAtMs - this.#ring.time.nowMs + 200;
+    this.#harness.isolate(owners, untilExpiredMs + 200);
+    await this.#harness.sleep(untilExpiredMs);
+    await this.#add(this.#pickOther(owners), key, 2);
+    await this.#harness.sleep(this.#random.below(detectionMs));
+  }
+
+  /** A lone owner stores two hints on different fallbacks, of which only the second is delivered. */
+  async #drainOvertakenWrite(): Promise<void> {
+    const harness = this.#harness;
+    const key = this.#keyWith('drained');
+    const owners = await this.#ownersOf(0, key.name);
+    const owner = this.#random.pick(owners);
+    const first = this.#pickOther(owners);
+    const second = this.#pickOther([...owners, first]);
+    harness.isolate([owner, first], 2 * detectionMs + reconnectMs);
+    await harness.sleep(detectionMs);
+    await this.#add(owner, key, 1);
+    harness.crash(first, 2 * detectionMs + reconnectMs);
+    this.#ring.heal(owner, second);
+    this.#ring.heal(second, owner);
+    await harness.sleep(reconnectMs);
+    await this.#add(owner, key, 1);
+    harness.crash(owner, 2 * detectionMs);
+    await harness.sleep(detectionMs);
+    await this.#drain(second, key);
+  }
+
+  #keyWith(role: KeyRole): TrackedKey {
+    return this.#keys[keyRoles.indexOf(role)] as TrackedKey;
+  }
+
+  #pickOther(nodes: readonly number[]): number {
+    return this.#random.pick(this.#nodes.filter((node) => !nodes.includes(node)));
   }
 
   async #ownersOf(node: number, key: string): Promise<number[]> {
@@ -373,7 +420,8 @@ class SloppyWorkload {
     );
     if (result === undefined) throw new Error('S1: nodes differ');
     const replies = JSON.parse(result) as unknown[];
-    for (const key of this.#keys) this.#failures.push(...key.check(replies.splice(0, 3)));
+    for (const key of this.#keys)
+      this.#failures.push(...key.check(replies.splice(0, 3), this.#mayBeFlushed));
     if (replies[0] !== 'held' && !this.#mayBeFlushed)
       this.#failures.push(`S4: the lock is ${replies[0]}`);
   }
@@ -398,4 +446,13 @@ class SloppyWorkload {
     for (const node of this.#ring.present) sum += Number((await this.#ring.info(node)).get(field));
     return sum;
   }
+}
+
+/** Returns the timestamps of a key's element rows in ascending order. */
+function elementTimestamps(rows: ReadonlyMap<string, Buffer>, key: string): number[] {
+  return [...rows]
+    .filter(([name]) => name.startsWith('d') && name.includes(key))
+    .filter(([name]) => parseRecordKey(Buffer.from(name, 'latin1')).isElement)
+    .map(([, row]) => maxTimestampInRow(row))
+    .sort((a, b) => a - b);
 }
