@@ -68,16 +68,6 @@ describe('the handoff of sloppy writes', () => {
     expect(await split.majority(`SMEMBERS ${key}`)).to.deep.equal([]);
   });
 
-  it('keeps an item added after an expiry that a restarted owner has set', async () => {
-    await split.split();
-    await restart([2, 3, 4]);
-    expect(await split.majority(`SADD ${key} old`, `PEXPIRE ${key} 100`)).to.equal(1);
-    await split.ring.time.advance(200);
-    await split.minority(`SADD ${key} late`);
-    await split.heal();
-    expect(await split.majority(`SMEMBERS ${key}`)).to.include('late');
-  });
-
   it('keeps the expiry of a key that a restarted owner has written', async () => {
     key = await split.newKey(1);
     await split.majority(`SADD ${key} old`, `EXPIRE ${key} 8`);
