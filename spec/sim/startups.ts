@@ -17,7 +17,7 @@ const commands: readonly ((key: number) => readonly string[])[] = [
   (key) => ['EVAL', 'return redis.call("INCR", KEYS[1])', '1', `script${key}`],
 ];
 const requestIntervalMs = 5;
-/** Allows for one hedged request, which is sent after 80 ms. */
+/** Below the 80 ms after which a request is hedged. */
 const maxLatencyMs = 60;
 /** Time allowed for a restart if all members are reachable. */
 const maxRestartMs = 300;

@@ -169,8 +169,7 @@ export class Replication implements CommitWaiter, TimeoutListener {
     }
     for (const owner of this.#owners) {
       if (this.#heard.includes(owner)) continue;
-      if (ring.isDown(owner)) this.#standIn(owner);
-      else this.#replicate(owner);
+      this.#sendTo(owner);
     }
     this.#secondLook = hedge.add(this, this.#startedAtMs);
   }
@@ -201,6 +200,14 @@ export class Replication implements CommitWaiter, TimeoutListener {
 
   reject(): void {
     this.#missed();
+  }
+
+  #sendTo(owner: number): void {
+    if (this.#deps.ring.isDown(owner)) {
+      // It gets no request, so the write must not wait for it even if it comes back.
+      this.#heard.push(owner);
+      this.#standIn(owner);
+    } else this.#replicate(owner);
   }
 
   #replicate(owner: number): void {
@@ -322,10 +329,7 @@ export class Replication implements CommitWaiter, TimeoutListener {
       this.#core.add(owners);
       const others = owners.filter((owner) => !this.#owners.includes(owner));
       this.#owners = [...this.#owners, ...others];
-      for (const owner of others) {
-        if (ring.isDown(owner)) this.#standIn(owner);
-        else this.#replicate(owner);
-      }
+      for (const owner of others) this.#sendTo(owner);
     }
   }
 
