@@ -1,4 +1,5 @@
 /** Multi-key commands on keys that have no common owner. */
+
 import { expect } from 'chai';
 import type { CommandArg } from './sim-connection.ts';
 import { SimRing } from './sim-ring.ts';
@@ -285,10 +286,10 @@ describe('a key whose owners are all down', () => {
     expect(reply).to.match(/^-UNAVAILABLE/);
   });
 
-  it('refuses the whole transaction if it includes a collection write', async () => {
+  it('refuses the whole transaction if it includes a pop', async () => {
     await ring.run(other, 'SET', '{gone}order', 'open');
     const connection = ring.connect(other);
-    const lines = ['MULTI', 'SET {gone}order paid', 'RPUSH {gone}queue order', 'EXEC'];
+    const lines = ['MULTI', 'SET {gone}order paid', 'LPOP {gone}queue', 'EXEC'];
     const replies = lines.map((line) => connection.send(...line.split(' ')));
     expect((await ring.time.run(Promise.all(replies))).at(-1)).to.match(/^-UNAVAILABLE/);
     expect(await ring.run(other, 'GET', '{gone}order')).to.equal('open');

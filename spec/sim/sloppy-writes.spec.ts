@@ -58,7 +58,11 @@ for (const [owners, role] of [
           'RENAME @ {@}n',
           'GETDEL {@}n',
         ],
-        ...["EVAL redis.call('SADD',KEYS[1],1) 1 {@}n", 'MULTI;RPUSH @ x;LPOP @;EXEC'],
+        ...[
+          "EVAL redis.call('SADD',KEYS[1],1) 1 {@}n",
+          'MULTI;RPUSH @ x;LPOP @;EXEC',
+          'WATCH @;MULTI;RPUSH @ x;EXEC',
+        ],
       ];
       for (const command of commands)
         expect(await ring.minority(...command.replaceAll('@', key).split(';')), command).to.match(

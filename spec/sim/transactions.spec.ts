@@ -1,4 +1,5 @@
 /** Transactions in a ring whose nodes fail and recover. */
+
 import { expect } from 'chai';
 import { SimRing } from './sim-ring.ts';
 
@@ -127,7 +128,7 @@ describe('a transaction on strings while two of three owners are down', () => {
     }
   });
 
-  it('is refused entirely if it uses a collection or reads a key without a read quorum', async () => {
+  it('is refused entirely if it reads a collection or a key without a read quorum', async () => {
     const needingOwners = [
       ['INCR {k}cold'],
       ['GET {k}cold', 'SET {k}cold 2'],
@@ -135,8 +136,8 @@ describe('a transaction on strings while two of three owners are down', () => {
       ['SETEX {k}cold 0 2', 'INCR {k}cold'],
       ['SET {k}cold 2', 'MOVE {k}cold 1'],
       ['COPY {k}a {k}cold'],
-      ['HSET {k}hash field 2'],
-      ['SET {k}new 1', 'DEL {k}new', 'SADD {k}new member'],
+      ['HSETNX {k}hash field 2'],
+      ['SET {k}new 1', 'DEL {k}new', 'SADD {k}new member', 'SCARD {k}new'],
     ];
     await ring.run(survivor, 'SET', '{k}a', 'before');
     for (const lines of needingOwners) {

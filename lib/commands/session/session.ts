@@ -101,6 +101,8 @@ export class Session implements PopRecipient {
   queueFailed = false;
   /** The approximate memory of the queue, limited by client-query-buffer-limit. */
   queuedBytes = 0;
+  /** True if a WATCH has failed since the last EXEC, DISCARD or UNWATCH. */
+  watchFailed = false;
   #watched: Map<string, WatchedKey> | undefined;
 
   /** Undefined until the client first subscribes. */

@@ -15,7 +15,6 @@ import type { CommandContext, QueuedCommand } from '../core/command.ts';
 import { ReplyBudget } from '../core/reply-budget.ts';
 import type { Batch } from '../forwarding/forwarded-batch.ts';
 import { isForwardable, isNodeIndependent, RemoteBatch } from '../forwarding/forwarded-batch.ts';
-import { transactionPolicy } from '../keyspace/sloppy-commands.ts';
 import type { WatchedKey } from '../session/session.ts';
 import {
   contextInTransaction,
@@ -38,15 +37,11 @@ export interface ExecBatch
 }
 
 export function runExec(
-  execCall: CommandContext,
+  call: CommandContext,
   watched: readonly WatchedKey[],
   queue: readonly QueuedCommand[],
 ): MaybePromise<Reply> {
-  const { coordinator, session, deps } = execCall;
-  const mayBeSloppy = deps.cluster.isMultiNode && watched.length === 0;
-  const call = mayBeSloppy
-    ? { ...execCall, policy: transactionPolicy(coordinator, session, queue) }
-    : execCall;
+  const { session, deps } = call;
   const otherwise = (): MaybePromise<Reply> => {
     const maySplit = session.contexts === undefined && !changesSessionBeforeForwarding(queue);
     const keys = keysOf(session.db, watched, queue).map(({ key }) => key);

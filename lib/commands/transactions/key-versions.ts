@@ -29,24 +29,27 @@ export function currentKeyVersion(
   key: Buffer,
 ): MaybePromise<string> {
   const owned = ownedCopy(key);
-  return andThen(call.coordinator.readRecord(db, owned), (record) => {
-    if (record === undefined) return '';
-    const lastGeneration =
-      record.vv.length === 0 ? call.deps.keyspace.lastPurgedTimestamp(db, owned) : 0;
-    if (lastGeneration > 0) return purgedPrefix + lastGeneration;
-    const nowMs = wallMsOf(call);
-    if (!holdsCollection(record) || visibleSibling(record, nowMs) === undefined) {
-      return encodeVersion(record, nowMs);
-    }
-    const { txn } = call;
-    if (txn === undefined)
-      return andThen(version(contextForDb(call, db), [commandName, owned]), String);
-    const elements = txn.anyElements(db, owned);
-    // Ignore writes to earlier generations of the key, which only some owners may still remember.
-    const writes = elements?.seen.filter((dot) => !coversDot(record.vv, dot)) ?? [];
-    const stamp = elements === undefined ? '' : issueContentStamp(elements);
-    return `${encodeVersion(record, nowMs)} ${elements?.size ?? 0}|${formatDots(writes)}|${stamp}`;
-  });
+  return andThen(
+    call.coordinator.readRecord(db, owned, { strict: call.policy.strict }),
+    (record) => {
+      if (record === undefined) return '';
+      const lastGeneration =
+        record.vv.length === 0 ? call.deps.keyspace.lastPurgedTimestamp(db, owned) : 0;
+      if (lastGeneration > 0) return purgedPrefix + lastGeneration;
+      const nowMs = wallMsOf(call);
+      if (!holdsCollection(record) || visibleSibling(record, nowMs) === undefined) {
+        return encodeVersion(record, nowMs);
+      }
+      const { txn } = call;
+      if (txn === undefined)
+        return andThen(version(contextForDb(call, db), [commandName, owned]), String);
+      const elements = txn.anyElements(db, owned);
+      // Ignore writes to earlier generations of the key, which only some owners may still remember.
+      const writes = elements?.seen.filter((dot) => !coversDot(record.vv, dot)) ?? [];
+      const stamp = elements === undefined ? '' : issueContentStamp(elements);
+      return `${encodeVersion(record, nowMs)} ${elements?.size ?? 0}|${formatDots(writes)}|${stamp}`;
+    },
+  );
 }
 
 /**

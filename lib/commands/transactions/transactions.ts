@@ -15,6 +15,7 @@ import { checkExecPermissions, execDenialMessage } from '../acl/permissions.ts';
 import type { Command, CommandContext, QueuedCommand } from '../core/command.ts';
 import { isExecutable } from '../core/command.ts';
 import { readEach } from '../keyspace/fan-out.ts';
+import { transactionPolicy } from '../keyspace/sloppy-commands.ts';
 import { execAbortError } from '../protocol/errors.ts';
 import { withMessagesDeferred } from '../pubsub/subscription-state.ts';
 import type { Session } from '../session/session.ts';
@@ -43,6 +44,7 @@ export function resetMultiState(session: Session): void {
   session.queuedBytes = 0;
   // Map.clear() allocates a new table even if the map is empty.
   if (session.watched.size > 0) session.watched.clear();
+  session.watchFailed = false;
 }
 
 function watch(call: CommandContext, args: readonly Buffer[]): MaybePromise<Reply> {
@@ -57,9 +59,12 @@ function watch(call: CommandContext, args: readonly Buffer[]): MaybePromise<Repl
     );
   }
   const owned = keys.map(ownedCopy);
+  const { watchFailed } = session;
+  session.watchFailed = true;
   return andThen(
     readEach(call, owned, (key) => currentKeyVersion(call, db, key)),
     (versions) => {
+      session.watchFailed = watchFailed;
       for (const [index, key] of owned.entries()) {
         session.watched.set(databaseKeyId(db, key), { db, key, version: versions[index] ?? '' });
       }
@@ -70,17 +75,23 @@ function watch(call: CommandContext, args: readonly Buffer[]): MaybePromise<Repl
 
 function unwatch({ session }: CommandContext): Reply {
   session.watched.clear();
+  session.watchFailed = false;
   return ok;
 }
 
-function exec(call: CommandContext): MaybePromise<Reply> {
-  const { session } = call;
-  const { queue, queueFailed } = session;
+function exec(execCall: CommandContext): MaybePromise<Reply> {
+  const { session } = execCall;
+  const { queue, queueFailed, watchFailed } = session;
   if (queue === undefined) throw new RedisError('ERR EXEC without MULTI');
   const watched = session.watched.size === 0 ? [] : [...session.watched.values()];
   resetMultiState(session);
   if (queueFailed) throw new RedisError(execAbortError);
   assert(queue.every(isExecutable), 'queued commands must come from a command index');
+  // A transaction with a condition needs a quorum, even if its client ignored the error from WATCH.
+  const mayBeSloppy = execCall.deps.cluster.isMultiNode && watched.length === 0 && !watchFailed;
+  const call = mayBeSloppy
+    ? { ...execCall, policy: transactionPolicy(execCall.coordinator, session, queue) }
+    : execCall;
   const run = (allowed: readonly QueuedCommand[]): MaybePromise<Reply> => {
     if (!allowed.some(changesSubscriptions)) return runExec(call, watched, allowed);
     return withMessagesDeferred(call, () => runExec(call, watched, allowed));
