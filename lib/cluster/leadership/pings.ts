@@ -72,7 +72,7 @@ export interface PeerAnnouncement {
   readonly nearestMs: number | undefined;
   readonly common: CapabilitySet;
   readonly isDamaged: boolean;
-  readonly endpoint?: ClientEndpoint;
+  readonly endpoint: ClientEndpoint;
 }
 
 const version = 3;
@@ -150,7 +150,7 @@ export class Pings {
     const isDamaged = reader.byte() === 1;
     const isWiped = reader.byte() === 1;
     const isDiskFull = reader.byte() === 1;
-    const optional = reader.isAtEnd ? {} : { endpoint: readEndpoint(reader) };
+    const endpoint = readEndpoint(reader);
     const holdsSloppyWrites = !reader.isAtEnd && reader.byte() === 1;
     this.#options.onProgress(member, { disk, isWiped, progress, sentAfterMs });
     this.#options.databases.raiseTo(flushTimestamps.length);
@@ -168,7 +168,7 @@ export class Pings {
       nearestMs,
       common,
       isDamaged,
-      ...optional,
+      endpoint,
       ...(holdsSloppyWrites && { holdsSloppyWrites }),
       ...(isDiskFull && { isDiskFull }),
     });

@@ -7,10 +7,13 @@ import { type PeerAnnouncement, Pings } from '../../../lib/cluster/leadership/pi
 import type { PingReport } from '../../../lib/cluster/membership/membership.ts';
 import { RingClock } from '../../../lib/cluster/membership/ring-clock.ts';
 import type { LayoutProgress } from '../../../lib/cluster/membership/topology.ts';
+import { encodeEndpoint } from '../../../lib/model/ring/client-endpoint.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 import { ReplicaHarness } from '../../storage/replica/replica-harness.ts';
 
 const databases = 3;
+
+const endpoint = { hostname: '', host: 'a', ipv4: '', ipv6: '', port: 1, tlsPort: 0, busPort: 2 };
 
 describe('pings', () => {
   let harnesses: readonly ReplicaHarness[];
@@ -44,7 +47,8 @@ describe('pings', () => {
     return new Pings(replica, clock, {
       bootNonce: 2 ** 47 + index,
       databases: { current: reported, raiseTo: () => undefined },
-      endpoint: () => Buffer.alloc(0),
+      endpoint: () => encodeEndpoint(endpoint),
+      holdsSloppyWrites: () => true,
       trackers: () => trackers,
       disk: () => ({ opened: 2 ** 40, synced: 7, isWiped }),
       onProgress: (member, sender) => received.push([member, sender]),
@@ -105,6 +109,8 @@ describe('pings', () => {
           nearestMs: 3,
           common: localCapabilities,
           isDamaged: true,
+          endpoint,
+          holdsSloppyWrites: true,
         },
       ],
     ]);
@@ -146,7 +152,8 @@ describe('pings', () => {
 
   it('rejects a truncated ping or an unknown version', () => {
     const body = pings(1).body();
-    for (let length = 0; length < body.length; length += 1) {
+    // Version 0.2.0 omits the last byte.
+    for (let length = 0; length < body.length - 1; length += 1) {
       expect(() => pings(0).receive(1, body.subarray(0, length), 0), `${length}`).to.throw(
         CodecError,
       );
