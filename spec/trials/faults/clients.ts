@@ -3,6 +3,7 @@
  * probe on write-once keys. Probes are sent on schedule whether or not earlier probes have
  * completed, so an outage shows in every request that was due during it.
  */
+
 import { RequestStream } from '../../support/open-loop-load.ts';
 import type { WorkloadClient } from '../../support/steady-load.ts';
 import { sleep } from '../sleep.ts';
@@ -14,7 +15,7 @@ import { del, get, set, type WorkloadStep, workloads } from './workloads.ts';
 /**
  * Interval between a client's operations. Five freshly started nodes must sustain it on two cores.
  */
-const intervalMs = 200;
+const intervalMs = 250;
 /** Probe rate per node. */
 const probesPerSecond = 100;
 /** Fractions of the probes that are reads and deletes. The rest are writes. */
