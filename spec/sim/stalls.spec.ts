@@ -135,3 +135,15 @@ describe('a read pipelined after a write', () => {
     expect(await ring.time.run(Promise.all(lengths))).to.deep.equal(keys.map(() => 1));
   });
 });
+
+describe('a node that stalls while one of its links is broken', () => {
+  it('leaves its keys to the other owners while it waits for the unreachable member', async () => {
+    const ring = await new SimRing(92, { nodes: 5 }).bootstrap();
+    ring.cut(0, 1);
+    ring.cut(1, 0);
+    await ring.time.advance(2000);
+    stall(ring, 0, 0);
+    await ring.time.advance(1000);
+    expect(await findSlowOrFailed(ring, [0, 1, 2, 3, 4])).to.deep.equal([]);
+  });
+});

@@ -407,7 +407,10 @@ export class Leadership {
 
   async #rest(): Promise<TaskResult> {
     await this.#sleep(strayRequestMs);
-    return this.#isFit() ? 'done' : 'failed';
+    // If only the link to a member is down, an attempt would queue writes until it timed out. The
+    // node probes from standby instead (rule: probe before acquiring).
+    const { isUp, others } = this.#deps;
+    return this.#isFit() && others().every(isUp) ? 'done' : 'failed';
   }
 
   /** Waits until this node is fit to coordinate and the members can route to it. */
