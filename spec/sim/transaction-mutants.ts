@@ -75,6 +75,12 @@ export const transactionMutants: readonly Mutant[] = [
         replace:
           'await this.#deps.throttle.run(recordKeys[0].slot, () =>\n        transport.call(peer, transactionKinds.acquireLease, body, settings().timeoutMs),\n      );',
       },
+      // Otherwise the throttle would notice the deadlock and raise its limit.
+      {
+        file: 'lib/replication/coordinator/common/throttle.ts',
+        find: 'if (!this.#hasProgressed)',
+        replace: 'if (false)',
+      },
     ],
   },
   {
