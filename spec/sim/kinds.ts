@@ -5,6 +5,7 @@ import { simulateBootstrap } from './bootstrap.ts';
 import { simulateCarts } from './carts.ts';
 import { simulateCounters } from './counters.ts';
 import { simulateDatabases } from './databases.ts';
+import { simulateHandovers } from './handovers.ts';
 import { simulateLinear } from './linear.ts';
 import {
   createLinearPlan,
@@ -36,6 +37,7 @@ const workloads = {
   overwrites: simulateOverwrites,
   queues: simulateQueues,
   sessions: simulateSessions,
+  handovers: simulateHandovers,
   sloppy: simulateSloppy,
   startups: simulateStartups,
   transfers: simulateTransfers,

@@ -1,7 +1,4 @@
-/**
- * Mutants that only the linearizability checker can detect. Each one makes a ring non-linearizable
- * even though no node has failed.
- */
+/** Mutants that make a ring non-linearizable even though no node has failed. */
 
 import type { Mutant } from './mutant-types.ts';
 
@@ -47,7 +44,7 @@ export const linearMutants: readonly Mutant[] = [
   {
     name: 'L4',
     why: 'a restarted node coordinates while the interim coordinator still has writes in flight',
-    only: 'linear-restarts',
+    only: 'handovers',
     edits: [
       {
         file: 'lib/cluster/leadership/leadership.ts',
@@ -71,7 +68,7 @@ export const linearMutants: readonly Mutant[] = [
   {
     name: 'L6',
     why: 'a briefly unresponsive owner is skipped, so two nodes coordinate the same key',
-    only: 'linear-pauses',
+    only: 'handovers',
     edits: [
       {
         file: 'lib/cluster/leadership/ring-view.ts',
