@@ -84,7 +84,7 @@ const setter = {
   ...onKey,
   arity: -3,
   flags: ['write', 'fast'],
-  // A condition depends on the current expiry.
+  // NX, XX, GT and LT depend on the current expiry, so they need a read quorum.
   sloppy: (args: readonly Buffer[]) => (args.length === 3 ? 'adds' : undefined),
 } as const;
 const getter = { ...onKey, arity: 2, flags: ['readonly', 'fast'], syntax: 'key' } as const;

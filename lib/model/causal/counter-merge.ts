@@ -22,7 +22,7 @@ import { compareDots } from './version-vector.ts';
 
 type CounterSibling = Sibling & { readonly counter: Counter };
 
-/** Any other sibling is a counter without shares. */
+/** Returns the sibling's counter state. A plain value is treated as a counter without shares. */
 export function counterOf({ counter, kind, order, dot }: Sibling): Counter {
   if (counter !== undefined) return counter;
   const hasBase = kind === siblingKind.value;
@@ -58,7 +58,7 @@ export function mergeCounterSiblings(siblings: readonly Sibling[]): readonly Sib
   return [...others, merged].sort((a, b) => compareDots(a.dot, b.dot));
 }
 
-/** Adds the increments of all siblings to the winner's base. A base that is no number hides them. */
+/** Adds the increments of all siblings to the winner's base. A non-numeric base discards them. */
 function addShares(winner: CounterSibling, siblings: readonly CounterSibling[]): CounterSibling {
   const counter = joinCounters(
     winner.counter,

@@ -44,7 +44,7 @@ export class RankIndex<T = unknown> {
   /** Prefix sums of the run lengths. Rebuilt lazily after a run is added or removed. */
   #totals: FenwickTree | undefined;
   #size = 0;
-  /** Called before each insertion. It must not use the index. */
+  /** Called before an element is inserted. The callback must not read or modify this index. */
   onAdd: ((element: Element) => void) | undefined;
 
   constructor(ordering: Ordering<T>) {

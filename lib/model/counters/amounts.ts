@@ -8,7 +8,7 @@ import { decodeScore, encodeScore } from '../collections/scores.ts';
 import { int64Max, int64Min, parseInteger } from '../strings/integers.ts';
 import { formatLongDouble, parseLongDouble } from '../strings/long-double.ts';
 
-/** These codes are stored on disk. Concurrent counters of different types merge to the higher code. */
+/** Stored on disk. When counters of different types are merged, the type with the higher code wins. */
 export const counterType = { integer: 0, float: 1, score: 2 } as const;
 export type CounterType = (typeof counterType)[keyof typeof counterType];
 
@@ -21,7 +21,7 @@ export type Amount = number | bigint;
 const fractionDigits = 17;
 const unit = 10n ** BigInt(fractionDigits);
 const scoreBytes = 8;
-/** Longer text is not a number to Redis. */
+/** The maximum length of a number that Redis parses. */
 export const maxNumberBytes: number = 5 * 1024;
 const plainDecimal = /^(-?\d+)(?:\.(\d{1,17}))?$/;
 

@@ -141,7 +141,7 @@ function cancelShare({ actor, since, latest }: Share): Share {
   return { actor, since, latest, floor: latest, checkpoint: undefined };
 }
 
-/** Ranks concurrent bases. A base loses to its own removal. */
+/** Orders concurrent base values. On a tie, the deleted one wins. */
 export function compareBases(a: Counter, b: Counter): number {
   return a.baseOrder - b.baseOrder || Number(b.hasBase) - Number(a.hasBase);
 }

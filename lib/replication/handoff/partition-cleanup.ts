@@ -90,7 +90,7 @@ export class PartitionCleanup {
   #layouts: readonly unknown[];
   /** The number of fallback writes before the last completed round. */
   #scannedWrites = 0;
-  /** Finding these scans all hints, so a round does so only when it has a record to drop. */
+  /** The slots with pending hints. Computed lazily, because that requires a scan of all hints. */
   #hintedSlots: Promise<Buffer> | undefined;
 
   constructor(deps: PartitionCleanupDeps, options: PartitionCleanupOptions) {

@@ -156,7 +156,7 @@ class BatchLoad implements LeafCheckListener, RequestWait {
     for (const request of this.#batch.requests) request.isSloppy = request.access === 'modify';
   }
 
-  /** True if the key has lost its read quorum, and the batch can do without. */
+  /** True if the key has no read quorum and the batch may execute as sloppy writes. */
   #isSloppy(recordKey: RecordKey): boolean {
     const { ring } = this.#deps;
     const r = batchReadQuorum(this.#deps, this.#batch, recordKey);

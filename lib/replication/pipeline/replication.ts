@@ -204,7 +204,7 @@ export class Replication implements CommitWaiter, TimeoutListener {
 
   #sendTo(owner: number): void {
     if (this.#deps.ring.isDown(owner)) {
-      // It gets no request, so the write must not wait for it even if it comes back.
+      // No request is sent to this owner, so do not wait for its reply even if it comes back.
       this.#heard.push(owner);
       this.#standIn(owner);
     } else this.#replicate(owner);

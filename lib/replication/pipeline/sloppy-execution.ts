@@ -27,7 +27,7 @@ export function completeSloppyRun(view: TransactionView, isFallback: boolean): v
   }
 }
 
-/** A removal needs no mark, because it cannot create a key or outlive one. */
+/** True if the change writes an element or the key's metadata. Element removals need no mark. */
 function addsData({ record, recordKey, stored }: StagedRecord): boolean {
   if (!recordKey.isElement) return !haveSameWinner(record, stored.record);
   return record.siblings.some(({ kind }) => kind === siblingKind.value);

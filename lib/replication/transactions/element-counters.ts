@@ -37,7 +37,7 @@ export function previousElementSibling(
   return { ...base, counter: { ...own.counter, baseOrder: base.order, hasBase: true } };
 }
 
-/** The increments of an element that was removed, or deleted with its key, must stay cancelled. */
+/** A removed element keeps its counter state, so that a merge cannot restore its old increments. */
 function removedSibling(siblings: readonly Sibling[]): Sibling | undefined {
   if (siblings.length === 0) return undefined;
   const last = winningSibling(siblings.filter(({ kind }) => kind !== siblingKind.chunkOverride));

@@ -19,7 +19,7 @@ export interface ProvisionalMark {
   readonly isInherited: boolean;
   /** The timestamp of the first sloppy write that changed the expiry, or 0 if none did. */
   readonly expirySince: Timestamp;
-  /** When such an expiry last ended an earlier generation of the key, or 0 if none did. */
+  /** When the key last expired from a TTL set by a sloppy write, or 0 if it never has. */
   readonly expiredAtMs: number;
 }
 

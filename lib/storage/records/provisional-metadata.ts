@@ -74,7 +74,7 @@ function markOfNewGeneration({ siblings }: Record, nowMs: number): ProvisionalMa
     : { ...inheritedMark, isInherited: false };
 }
 
-/** Replaces the provisional siblings of a record that has some. */
+/** Decides the key's final type and expiry. The record must have a provisional sibling. */
 export function resolveProvisional(current: CurrentRecord): Record {
   const { elements, nowMs, record } = current;
   const { siblings } = withoutCollections(record);
@@ -88,7 +88,7 @@ export function resolveProvisional(current: CurrentRecord): Record {
   const vv = joinVectors(record.vv, expired);
   const dot = current.issue(record.vv);
   const bytes = encodeCollectionMeta(type, activeSnapshots({ vv, siblings: record.siblings }));
-  // An order that differs from the dot shows a later replay that a client has set the expiry.
+  // `stateOf` treats an order that differs from the dot as an explicit EXPIRE or PERSIST.
   const order = isExplicit ? outcome.order : dot.timestamp;
   return putSibling({ vv, siblings }, emptyVersionVector, {
     dot,
@@ -103,7 +103,7 @@ export function resolveProvisional(current: CurrentRecord): Record {
 function withUndelivered({ elements, nowMs, record }: CurrentRecord): VersionVector {
   const { vv, siblings } = record;
   const markedAt = Math.max(...siblings.filter(isProvisional).map(({ dot }) => dot.timestamp));
-  // The mark's clock may run ahead, and writes that are yet to be made must not be covered.
+  // The writer's clock may be ahead. Cap at the current time, or future writes would be deleted.
   const upTo = Math.min(markedAt, timestampFromMs(nowMs) - 1);
   return elements
     .filter((dot) => !coversDot(vv, dot))
@@ -182,7 +182,7 @@ function applyExpiryChanges(state: KeyState, sibling: Sibling): KeyState {
   return latest.isExplicit ? applyExpiry(expired, latest, sibling.order) : expired;
 }
 
-/** Applies the expiry of `change`, whose writer has been setting it since the given timestamp. */
+/** Merges a sloppy expiry change into `state`. `since` is when its writer first changed the expiry. */
 function applyExpiry(state: KeyState, change: KeyState, since: Timestamp): KeyState {
   const next = { ...change, expiredUpTo: state.expiredUpTo };
   if (endOf(state) < since)

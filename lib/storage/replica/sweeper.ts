@@ -64,7 +64,7 @@ export class Sweeper {
    * elements, or a collection with none.
    */
   onInconsistent: (meta: RecordKey) => void = noop;
-  /** Called repeatedly for a collection with provisional metadata, until it is resolved. */
+  /** Called on each scan for a collection whose type or expiry is unresolved after sloppy writes. */
   onProvisional: (meta: RecordKey) => void = noop;
   /** Number of keys expired since startup or CONFIG RESETSTAT. */
   expiredKeys = 0;

@@ -34,7 +34,7 @@ export interface QuorumPolicy {
   /** Overrides `quorum-strict` unless undefined. */
   readonly strict: boolean | undefined;
   readonly sloppy: SloppyScope;
-  /** The wire form, below 16. Part of the peer protocol. */
+  /** The 4-bit encoding used in the peer protocol. */
   readonly code: number;
 }
 
