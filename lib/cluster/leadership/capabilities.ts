@@ -57,6 +57,7 @@ const capabilityNames = [
   'version-0.3',
   'sloppy-writes',
   'counters',
+  'operator-tools',
 ] as const;
 export type Capability = (typeof capabilityNames)[number];
 
