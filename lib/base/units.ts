@@ -39,3 +39,8 @@ export function formatHumanSize(bytes: number): string {
   }
   return unit === 0 ? `${value}B` : `${value.toFixed(2)}${units[unit] ?? ''}`;
 }
+
+/** Formats a count with a regular noun: `1 key`, `2 keys`. */
+export function countOf(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`;
+}

@@ -269,6 +269,7 @@ export class FakeNode {
           find: async () => undefined,
         },
         ring: () => this.ring,
+        report: failRingChange,
         members: { active: [0], allSupport: () => true, requireAll: () => undefined },
         slotMap: () => this.slotMap,
         changes: this.changes,

@@ -12,6 +12,7 @@ import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { PlannedChange } from '../../cluster/membership/ring-changes.ts';
 import type { Refusal } from '../../cluster/membership/serving-state.ts';
 import type { PubSub } from '../../cluster/pubsub/pubsub.ts';
+import type { RingReport } from '../../cluster/status/ring-report.ts';
 import type { ContextCodec } from '../../model/causal/context.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import type { TransferPlan } from '../../model/ring/layout-changes.ts';
@@ -96,6 +97,8 @@ export interface KeyspaceDeps {
 export interface ClusterDeps {
   /** The current state of the ring. */
   ring(): Ring;
+  /** Gathers the state of all members. */
+  report(): MaybePromise<RingReport>;
   /** Checks whether all members support a feature; see `cluster/leadership/capabilities.ts`. */
   readonly members: Pick<RingView, 'active' | 'allSupport' | 'requireAll'>;
   /** True if the ring has more than one member. The value changes as nodes join and leave. */

@@ -1,4 +1,5 @@
 /** DYN.RING: reports the ring's members and a key's owners, and changes membership and weights. */
+
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
 import type { PlannedChange } from '../../cluster/membership/ring-changes.ts';
@@ -34,6 +35,9 @@ const status: Handler = ({ deps }) => {
     ],
   ]);
 };
+
+const report: Handler = ({ deps }) =>
+  andThen(deps.cluster.report(), (gathered) => Buffer.from(JSON.stringify(gathered)));
 
 const owners: Handler = ({ coordinator, session }, args) =>
   coordinator.owners(session.db, argument(args, 2));
@@ -133,6 +137,16 @@ export const ringCommand: Command = {
       summary: 'Show the layout version, the transition in progress and the members',
       syntax: '',
       handler: status,
+    },
+    {
+      ...common,
+      name: 'report',
+      since: '0.3.0',
+      arity: 2,
+      flags: ['noscript', 'loading', 'stale', 'no_multi'],
+      summary: 'Gather the state of every member and partition, as JSON',
+      syntax: '',
+      handler: report,
     },
     {
       ...common,

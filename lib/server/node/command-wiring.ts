@@ -37,6 +37,7 @@ import type { Coordination } from './coordination.ts';
 import type { DataLossTracker } from './data-loss-tracker.ts';
 import { dynamoInfoFields, persistenceInfoFields } from './dynamo-info.ts';
 import type { Readiness } from './readiness.ts';
+import type { RingReporter } from './ring-reporter.ts';
 
 /**
  * Maximum number of keys that are reconciled with their elements concurrently. A network partition
@@ -63,6 +64,7 @@ type Components = InfoSources & {
   readonly topology: Topology;
   readonly coordination: Coordination;
   readonly readiness: Readiness;
+  readonly reporter: RingReporter;
 };
 
 /** Services that the hosting process provides to commands. */
@@ -143,6 +145,7 @@ function createCommandDeps(
     cluster: {
       scriptExchange: coordination.scripts,
       ring: () => coordination.ring(),
+      report: () => components.reporter.report(),
       members: coordination.members,
       slotMap: () => coordination.slotMaps.current(),
       changes: createRingChanges(components, hostDeps),

@@ -211,7 +211,14 @@ export class Coordination {
   /** The members' shared capabilities and their reachability. */
   get members(): Pick<
     RingView,
-    'active' | 'allSupport' | 'requireAll' | 'outdated' | 'acceptsWrites'
+    | 'active'
+    | 'allSupport'
+    | 'requireAll'
+    | 'outdated'
+    | 'acceptsWrites'
+    | 'supports'
+    | 'numberOf'
+    | 'countUp'
   > {
     return this.#components.ring;
   }

@@ -141,7 +141,10 @@ function recordFields(deps: DynamoInfoDeps): InfoFields {
   ];
 }
 
-function storageState({ store, losses }: Pick<DynamoInfoDeps, 'store' | 'losses'>): StoreState {
+export function storageState({
+  store,
+  losses,
+}: Pick<DynamoInfoDeps, 'store' | 'losses'>): StoreState {
   return store.state === 'ok' && losses.previouslyLost > 0 ? 'degraded' : store.state;
 }
 

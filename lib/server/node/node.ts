@@ -68,6 +68,7 @@ import { loadLibraryNames } from './library-names.ts';
 import { createMetricsCollector } from './metrics-collector.ts';
 import { ringBootstrapOptions } from './peer-options.ts';
 import { Readiness } from './readiness.ts';
+import { RingReporter } from './ring-reporter.ts';
 
 interface NodeComponents {
   /** The runtime services, with `ringClock` as their clock. */
@@ -97,6 +98,7 @@ interface NodeComponents {
   readonly pubsub: PubSub;
   readonly coordination: Coordination;
   readonly readiness: Readiness;
+  readonly reporter: RingReporter;
 }
 
 export interface NodeDeps {
@@ -210,7 +212,8 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
   };
   const coordination = await Coordination.create(localComponents);
   const readiness = new Readiness(coordination, store, system.clock);
-  const components = { ...localComponents, coordination, readiness };
+  const reporter = new RingReporter({ ...localComponents, coordination, readiness });
+  const components = { ...localComponents, coordination, readiness, reporter };
   const dispatch = createDispatcher(components, deps, saves);
   assignClientIdRange(deps.clients, topology);
   try {
@@ -248,6 +251,7 @@ async function start(
       dispatch.runForwarded(commands, traits, deadlineMs, policy),
     dispatch,
   );
+  components.reporter.phase = 'running';
 }
 
 /**
@@ -280,6 +284,7 @@ function withRingTime(deps: NodeDeps): NodeDeps & Pick<NodeComponents, 'ringCloc
 async function stop(components: NodeComponents, treeFiles: TreeFileDeps): Promise<void> {
   const { founding, background, sweeper, coordination, transport } = components;
   const { store, trees, replica, clock } = components;
+  components.reporter.phase = 'stopping';
   founding.stop();
   background.stop();
   await sweeper.stop();

@@ -57,7 +57,7 @@ function countPendingPartitions(id: PeerId, topology: Topology): number {
   return isBootstrapping ? countGainedPartitions(oldest, newest, id) : 0;
 }
 
-function countGainedPartitions(before: Layout, now: Layout, id: PeerId): number {
+export function countGainedPartitions(before: Layout, now: Layout, id: PeerId): number {
   const held = new Set(partitionsOwned(before, id));
   return partitionsOwned(now, id).filter((partition) => !held.has(partition)).length;
 }

@@ -1,0 +1,80 @@
+/**
+ * The state that a member reports about itself, and its encoding.
+ *
+ *   vitals = u8 format 1 | u8 flags | version, notReadyReason, storageState (varint length, UTF-8)
+ *            | varints ringVersion, unreachableMembers, storageBytes, records, hints,
+ *              pendingPartitions
+ *   flags  = 1 isChanging | 2 hasLayoutConflict | 4 isDiskFull | 8 servesReplicas
+ *
+ * Readers ignore other flags and trailing bytes, so that later versions can add fields.
+ */
+
+import { ByteReader } from '../../base/byte-reader.ts';
+import { ByteWriter } from '../../base/byte-writer.ts';
+
+export interface NodeVitals {
+  readonly version: string;
+  /** Empty if the node is ready for clients. */
+  readonly notReadyReason: string;
+  /** As `storage_state` in INFO. */
+  readonly storageState: string;
+  readonly ringVersion: number;
+  readonly unreachableMembers: number;
+  readonly storageBytes: number;
+  readonly records: number;
+  readonly hints: number;
+  /** Partitions that the node has yet to receive. */
+  readonly pendingPartitions: number;
+  readonly isChanging: boolean;
+  readonly hasLayoutConflict: boolean;
+  readonly isDiskFull: boolean;
+  /** False if the node cannot take part in quorums, such as while it rebuilds its data. */
+  readonly servesReplicas: boolean;
+}
+
+const vitalsFormat = 1;
+
+export function encodeVitals(vitals: NodeVitals): Buffer {
+  const flags =
+    (vitals.isChanging ? 1 : 0) |
+    (vitals.hasLayoutConflict ? 2 : 0) |
+    (vitals.isDiskFull ? 4 : 0) |
+    (vitals.servesReplicas ? 8 : 0);
+  return new ByteWriter(64)
+    .byte(vitalsFormat)
+    .byte(flags)
+    .lengthPrefixed(Buffer.from(vitals.version))
+    .lengthPrefixed(Buffer.from(vitals.notReadyReason))
+    .lengthPrefixed(Buffer.from(vitals.storageState))
+    .varint(vitals.ringVersion)
+    .varint(vitals.unreachableMembers)
+    .varint(vitals.storageBytes)
+    .varint(vitals.records)
+    .varint(vitals.hints)
+    .varint(vitals.pendingPartitions)
+    .finish();
+}
+
+/** Throws a `CodecError` if the input is malformed. */
+export function decodeVitals(bytes: Buffer): NodeVitals {
+  const reader = new ByteReader('a status reply', bytes);
+  const format = reader.byte();
+  if (format !== vitalsFormat) throw reader.error(`has unsupported format ${format}`);
+  const flags = reader.byte();
+  const text = (): string => reader.bytes(reader.varint()).toString();
+  return {
+    version: text(),
+    notReadyReason: text(),
+    storageState: text(),
+    ringVersion: reader.varint(),
+    unreachableMembers: reader.varint(),
+    storageBytes: reader.varint(),
+    records: reader.varint(),
+    hints: reader.varint(),
+    pendingPartitions: reader.varint(),
+    isChanging: (flags & 1) !== 0,
+    hasLayoutConflict: (flags & 2) !== 0,
+    isDiskFull: (flags & 4) !== 0,
+    servesReplicas: (flags & 8) !== 0,
+  };
+}

@@ -1,0 +1,143 @@
+/** Gathers the ring-wide status report on demand, and answers the same query from peers. */
+
+import { emptyBytes } from '../../base/bytes.ts';
+import { withoutPrefix } from '../../base/error-codes.ts';
+import { RedisError } from '../../base/errors.ts';
+import type { Topology } from '../../cluster/membership/topology.ts';
+import { assessPartitions } from '../../cluster/status/health-core.ts';
+import { decodeVitals, encodeVitals, type NodeVitals } from '../../cluster/status/node-vitals.ts';
+import { statusKinds } from '../../cluster/status/peer-kinds.ts';
+import type { NodeReport, RingReport } from '../../cluster/status/ring-report.ts';
+import {
+  isTransientError,
+  type PeerId,
+  type Transport,
+} from '../../cluster/transport/transport.ts';
+import type { MemberView } from '../../commands/core/deps.ts';
+import type { Store } from '../../storage/engine/store.ts';
+import type { HintStore } from '../../storage/replica/hint-store.ts';
+import type { Coordination } from './coordination.ts';
+import type { DataLossTracker } from './data-loss-tracker.ts';
+import { storageState } from './dynamo-info.ts';
+import type { Readiness } from './readiness.ts';
+import { countGainedPartitions } from './ring-status.ts';
+
+interface RingReporterDeps {
+  readonly version: string;
+  readonly transport: Transport;
+  readonly topology: Topology;
+  readonly store: Store;
+  readonly losses: DataLossTracker;
+  readonly hints: HintStore;
+  readonly coordination: Coordination;
+  readonly readiness: Readiness;
+}
+
+/** `outdated` stands for a live member that does not know the request. */
+type Answer = NodeVitals | 'silent' | 'outdated';
+
+const replyTimeoutMs = 2000;
+
+export class RingReporter {
+  readonly #deps: RingReporterDeps;
+  /** The node reports itself as not ready unless it is running. */
+  phase: 'starting' | 'running' | 'stopping' = 'starting';
+
+  constructor(deps: RingReporterDeps) {
+    this.#deps = deps;
+    deps.transport.handle(statusKinds.vitals, ({ from }) => {
+      if (!deps.topology.isKnown(from)) throw new RedisError('ERR the sender is not a member');
+      return encodeVitals(this.#localVitals());
+    });
+  }
+
+  /** Queries all members in parallel. A member that fails to answer is reported as such. */
+  async report(): Promise<RingReport> {
+    const { topology, coordination } = this.#deps;
+    const asked = coordination.ring().members.map(({ id }) => id);
+    const answers = await Promise.all(asked.map((id) => this.#ask(id)));
+    // The membership may have changed during the wait.
+    const nodes = coordination
+      .ring()
+      .members.map((member) =>
+        this.#describe(member, answers[asked.indexOf(member.id)] ?? 'silent'),
+      )
+      .sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
+    const { n, r, w } = coordination.operations.coordinator.quorum(0);
+    const { refusal } = coordination.membership.servingState;
+    return {
+      clusterName: topology.identity.clusterName,
+      reporterId: topology.selfId,
+      detachedReason: refusal?.scope === 'everything' ? withoutPrefix(refusal.text) : '',
+      ringVersion: topology.newest.version,
+      isChanging: topology.isChanging,
+      quorum: { n, r, w },
+      partitions: assessPartitions(topology.reading, nodes, { n, r, w }),
+      nodes,
+    };
+  }
+
+  async #ask(id: PeerId): Promise<Answer> {
+    const { topology, transport, coordination } = this.#deps;
+    if (id === topology.selfId) return this.#localVitals();
+    const { members, membership } = coordination;
+    const status = membership.status(id);
+    if (status === 'down') return 'silent';
+    if (!members.supports(members.numberOf(id) ?? -1, 'operator-tools')) {
+      return status === 'up' ? 'outdated' : 'silent';
+    }
+    try {
+      return await transport
+        .call(id, statusKinds.vitals, emptyBytes, replyTimeoutMs)
+        .then(decodeVitals);
+    } catch (error) {
+      if (!isTransientError(error)) throw error;
+      return 'silent';
+    }
+  }
+
+  #describe(member: MemberView, answer: Answer): NodeReport {
+    const { id, name, host, port, peerPort, zone, weight, partitions } = member;
+    const { oldest, newest, isChanging } = this.#deps.topology;
+    const vitals = typeof answer === 'string' ? null : answer;
+    const pending =
+      vitals?.ringVersion === newest.version ? vitals.pendingPartitions : member.pending;
+    // A node copies all its partitions when it rebuilds, and when N shrinks.
+    const copiesAll = isChanging ? newest.n < oldest.n : pending > 0;
+    const expected = copiesAll ? partitions : countGainedPartitions(oldest, newest, id);
+    const total = Math.max(expected, pending);
+    return {
+      ...{ id, name, host, port, peerPort, zone, weight, partitions },
+      state: stateOf(member, answer),
+      share: partitions / newest.owners.length,
+      transfer: { done: total - pending, total },
+      vitals,
+    };
+  }
+
+  #localVitals(): NodeVitals {
+    const { version, topology, store, hints, coordination, readiness } = this.#deps;
+    const { members, membership, servingGuard } = coordination;
+    return {
+      version,
+      notReadyReason: this.phase === 'running' ? (readiness.notReadyReason ?? '') : this.phase,
+      storageState: storageState(this.#deps),
+      ringVersion: topology.newest.version,
+      unreachableMembers: members.active.length - members.countUp(members.active),
+      storageBytes: store.sizeBytes(),
+      records: Math.max(0, store.records - hints.pending),
+      hints: hints.pending,
+      pendingPartitions: topology.pending.length,
+      isChanging: topology.isChanging,
+      hasLayoutConflict: membership.exchange.hasConflict,
+      isDiskFull: store.space.isFull,
+      servesReplicas: servingGuard.current?.scope !== 'everything' && store.state !== 'fenced',
+    };
+  }
+}
+
+/** A direct answer, or the lack of one, is more recent than gossip. */
+function stateOf({ state }: MemberView, answer: Answer): NodeReport['state'] {
+  if (answer === 'silent') return state === 'down' ? 'down' : 'unreachable';
+  return state === 'joining' || state === 'leaving' ? state : 'up';
+}
