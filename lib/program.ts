@@ -2,6 +2,7 @@
  * Runs one node as a process: `redynamo [file.conf] [--directive value ...]`. Arguments, signals
  * and exit codes are handled here and in `launch/`.
  */
+
 import { resolve } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { StoreError } from './base/errors.ts';
@@ -19,6 +20,7 @@ import {
   spawnDaemon,
   writePidFile,
 } from './server/launch/daemonize.ts';
+import { toolCommandNames } from './server/launch/invocation.ts';
 import { type LaunchedNode, launch, version } from './server/launch/launch.ts';
 import { openLog } from './server/launch/log.ts';
 import { notifyServiceManager } from './server/launch/service-manager.ts';
@@ -56,6 +58,10 @@ function help(): string {
   return `redynamo ${version}: Amazon's Dynamo behind the Redis protocol
 
 Usage: redynamo [file.conf] [--directive value ...] [-]
+       redynamo COMMAND [-h host] [-p port] [option ...]
+
+The first form starts a server. The second operates a running ring; see 'redynamo help'.
+Commands: ${toolCommandNames.join(', ')}
 
 A directive on the command line wins over the file; - reads more of them from standard input.
 Defaults in parentheses.

@@ -3,6 +3,7 @@
  * process masks its own arguments as soon as it starts, and passes the real ones to its children
  * through a pipe. This runs before the program is loaded, so it cannot use the directive table.
  */
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { decodeLossless } from '../../base/lossless-utf8.ts';
@@ -81,7 +82,7 @@ function rawCommandLine(): readonly string[] | undefined {
 }
 
 /** Setting the title also renames the process, so restore the name that `top` and `pgrep` use. */
-function setTitle(title: string): void {
+export function setTitle(title: string): void {
   const name = usingProc(() => readFileSync('/proc/self/comm').subarray(0, -1));
   process.title = title;
   if (name !== undefined) usingProc(() => writeFileSync('/proc/self/comm', name));

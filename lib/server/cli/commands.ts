@@ -1,0 +1,5 @@
+import { statusCommands } from './status.ts';
+import type { ToolCommand } from './tool.ts';
+
+/** In the order of `--help`. launch/invocation.ts must list the names too. */
+export const toolCommands: readonly ToolCommand[] = [statusCommands];
