@@ -2,17 +2,7 @@
 
 import { countOf } from '../../base/units.ts';
 import type { Layout } from '../../model/ring/layout.ts';
-import type { NodeReport, PartitionHealth, RingReport } from './ring-report.ts';
-
-export interface HealthVerdict {
-  readonly status: 'healthy' | 'degraded' | 'unavailable';
-  /** One line, which does not repeat the status. */
-  readonly summary: string;
-  /** The reasons why the ring is not healthy, most serious first. */
-  readonly problems: readonly string[];
-  /** The reasons not to stop a member now. Empty if it is safe. */
-  readonly restartBlockers: readonly string[];
-}
+import type { HealthVerdict, NodeReport, PartitionHealth, RingReport } from './ring-report.ts';
 
 const maxSummaryItems = 3;
 

@@ -1,5 +1,5 @@
 /**
- * The state that a member reports about itself, and its encoding.
+ * The encoding of the state that a member reports about itself.
  *
  *   vitals = u8 format 1 | u8 flags | version, notReadyReason, storageState (varint length, UTF-8)
  *            | varints ringVersion, unreachableMembers, storageBytes, records, hints,
@@ -11,26 +11,7 @@
 
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
-
-export interface NodeVitals {
-  readonly version: string;
-  /** Empty if the node is ready for clients. */
-  readonly notReadyReason: string;
-  /** As `storage_state` in INFO. */
-  readonly storageState: string;
-  readonly ringVersion: number;
-  readonly unreachableMembers: number;
-  readonly storageBytes: number;
-  readonly records: number;
-  readonly hints: number;
-  /** Partitions that the node has yet to receive. */
-  readonly pendingPartitions: number;
-  readonly isChanging: boolean;
-  readonly hasLayoutConflict: boolean;
-  readonly isDiskFull: boolean;
-  /** False if the node cannot take part in quorums, such as while it rebuilds its data. */
-  readonly servesReplicas: boolean;
-}
+import type { NodeVitals } from './ring-report.ts';
 
 const vitalsFormat = 1;
 

@@ -1,12 +1,37 @@
 /**
  * The state of the whole ring, as gathered by one member. DYN.RING REPORT returns it as JSON, so the
- * field names are a public interface.
+ * field names are a public interface. Browser code uses these types, so this file has no imports.
  */
 
-import type { Member } from '../gossip/member.ts';
-import type { NodeVitals } from './node-vitals.ts';
+/** The state that a member reports about itself. */
+export interface NodeVitals {
+  readonly version: string;
+  /** Empty if the node is ready for clients. */
+  readonly notReadyReason: string;
+  /** As `storage_state` in INFO. */
+  readonly storageState: string;
+  readonly ringVersion: number;
+  readonly unreachableMembers: number;
+  readonly storageBytes: number;
+  readonly records: number;
+  readonly hints: number;
+  /** Partitions that the node has yet to receive. */
+  readonly pendingPartitions: number;
+  readonly isChanging: boolean;
+  readonly hasLayoutConflict: boolean;
+  readonly isDiskFull: boolean;
+  /** False if the node cannot take part in quorums, such as while it rebuilds its data. */
+  readonly servesReplicas: boolean;
+}
 
-export interface NodeReport extends Member {
+export interface NodeReport {
+  readonly id: string;
+  readonly name: string;
+  readonly host: string;
+  readonly port: number;
+  readonly peerPort: number;
+  readonly zone: string;
+  readonly weight: number;
   /** A member is `unreachable` if it does not respond but gossip has not yet declared it down. */
   readonly state: 'up' | 'joining' | 'leaving' | 'unreachable' | 'down';
   /** Partitions that the node replicates in the newest layout. */
@@ -39,4 +64,14 @@ export interface RingReport {
   readonly partitions: PartitionHealth;
   /** Sorted by name. */
   readonly nodes: readonly NodeReport[];
+}
+
+export interface HealthVerdict {
+  readonly status: 'healthy' | 'degraded' | 'unavailable';
+  /** One line, which does not repeat the status. */
+  readonly summary: string;
+  /** The reasons why the ring is not healthy, most serious first. */
+  readonly problems: readonly string[];
+  /** The reasons not to stop a member now. Empty if it is safe. */
+  readonly restartBlockers: readonly string[];
 }

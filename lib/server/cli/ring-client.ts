@@ -1,8 +1,7 @@
 /** Fetches ring reports from one node. */
 
 import { isResponding } from '../../cluster/status/health-core.ts';
-import type { NodeVitals } from '../../cluster/status/node-vitals.ts';
-import type { NodeReport, RingReport } from '../../cluster/status/ring-report.ts';
+import type { NodeReport, NodeVitals, RingReport } from '../../cluster/status/ring-report.ts';
 import { Connection } from './connection.ts';
 import { isTemporary, ServerError, ToolError } from './errors.ts';
 import type { Tool } from './tool.ts';

@@ -1,8 +1,8 @@
 /** The commands `status`, `health` and `wait`. */
 
 import { formatHumanSize } from '../../base/units.ts';
-import { type HealthVerdict, judgeHealth } from '../../cluster/status/health-core.ts';
-import type { NodeReport, RingReport } from '../../cluster/status/ring-report.ts';
+import { judgeHealth } from '../../cluster/status/health-core.ts';
+import type { HealthVerdict, NodeReport, RingReport } from '../../cluster/status/ring-report.ts';
 import { formatEndpoint } from './endpoint.ts';
 import { ToolError } from './errors.ts';
 import { fetchReport, pollReports } from './ring-client.ts';

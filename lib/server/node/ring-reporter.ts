@@ -5,9 +5,9 @@ import { withoutPrefix } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import { assessPartitions } from '../../cluster/status/health-core.ts';
-import { decodeVitals, encodeVitals, type NodeVitals } from '../../cluster/status/node-vitals.ts';
+import { decodeVitals, encodeVitals } from '../../cluster/status/node-vitals.ts';
 import { statusKinds } from '../../cluster/status/peer-kinds.ts';
-import type { NodeReport, RingReport } from '../../cluster/status/ring-report.ts';
+import type { NodeReport, NodeVitals, RingReport } from '../../cluster/status/ring-report.ts';
 import {
   isTransientError,
   type PeerId,
