@@ -14,6 +14,7 @@ import { ConfReader } from './server/config/conf-reader.ts';
 import { rewriteConfFile } from './server/config/conf-writer.ts';
 import { Config, ConfigError } from './server/config/config.ts';
 import { directives } from './server/config/directives.ts';
+import { unknownVariables } from './server/config/environment.ts';
 import {
   reportStartupResult,
   shouldDaemonize,
@@ -64,6 +65,7 @@ The first form starts a server. The second operates a running ring; see 'redynam
 Commands: ${toolCommandNames.join(', ')}
 
 A directive on the command line wins over the file; - reads more of them from standard input.
+The variable REDYNAMO_NODE_NAME sets node-name, and so on. --NAME-file reads a value from a file.
 Defaults in parentheses.
 
 ${rows.join('\n')}
@@ -83,6 +85,7 @@ function readConfig(args: readonly string[]): Config {
     config.rewriter = rewriteConfFile;
     reader.file(line.file);
   }
+  reader.environment(process.env);
   if (line.standardInput) reader.standardInput();
   for (const [name, values] of line.directives) reader.directive(name, values);
   reader.apply(config);
@@ -104,6 +107,9 @@ async function serve(
   const log = openLog(config, '/dev/stdout');
   if (config.text('logfile') !== '') fileLog = log;
   writePidFile(config, log);
+  const variables = unknownVariables(process.env);
+  if (variables.length > 0)
+    log.warning('ignoring environment variables that match no directive', { variables });
   let node: LaunchedNode | undefined;
   let isStopping = false;
 

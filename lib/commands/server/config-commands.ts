@@ -55,8 +55,15 @@ function resetStatistics({ deps, statistics, commands }: CommandContext): Reply 
 
 function rewrite({ deps }: CommandContext): Reply {
   const { file, lines, defaultLine } = deps.connections.users;
-  deps.settings.rewrite(file === undefined ? lines : [], defaultLine);
+  const directives = deps.settings.rewrite(file === undefined ? lines : [], defaultLine);
   deps.system.log.notice('the configuration file has been rewritten');
+  if (directives.length > 0) {
+    deps.system.log.warning(
+      'CONFIG REWRITE did not save changes to directives that come from environment variables ' +
+        'or value files; update those before the next restart',
+      { directives },
+    );
+  }
   return ok;
 }
 

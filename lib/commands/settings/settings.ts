@@ -13,9 +13,10 @@ export interface Settings {
   onChange(name: string, listener: () => void): void;
   /**
    * Writes the current settings to the configuration file, with a `user` line for each of `users`.
-   * Throws a RedisError on failure.
+   * Returns the changed directives that it skipped because an environment variable or a value file
+   * sets them. Throws a RedisError on failure.
    */
-  rewrite(users: readonly string[], defaultUser: string): void;
+  rewrite(users: readonly string[], defaultUser: string): readonly string[];
 }
 
 /** True if the node presents itself to clients as part of a Redis Cluster. */

@@ -2,9 +2,10 @@
  * Parses the command line, which has redis-server's syntax: `redynamo [file.conf] [--directive
  * value ...] [-]`.
  */
+
 import { decodeLossless, encodeLossless } from '../../base/lossless-utf8.ts';
 import { splitInline } from '../../redis/resp/inline.ts';
-import { ConfigError, findDirective } from './config.ts';
+import { ConfigError, isDirectiveName } from './config.ts';
 
 export interface CommandLine {
   readonly help: boolean;
@@ -48,8 +49,7 @@ export function parseCommandLine(args: readonly string[]): CommandLine {
  */
 function parseDirectiveArgument(arg: string): [string, string[]] | undefined {
   const [, name = '', separator, value = ''] = /^--([\w-]+)(?:([=\t-\r ])(.*))?$/s.exec(arg) ?? [];
-  const isKnown = name.toLowerCase() === 'include' || findDirective(name) !== undefined;
-  if (!isKnown) return undefined;
+  if (!isDirectiveName(name)) return undefined;
   if (separator === '=') return [name, value === '' ? [] : [value]];
   const words = splitInline(encodeLossless(value))?.map(decodeLossless);
   if (words === undefined) throw new ConfigError(`unbalanced quotes after --${name}`);

@@ -1,14 +1,17 @@
 /**
- * Collects directives from configuration files, their includes and the command line, then applies
- * them together. All errors are reported in one message, each with its file and line.
+ * Collects directives from configuration files, their includes, value files, the environment and
+ * the command line, then applies them together. All errors are reported in one message, each with
+ * its location.
  */
+
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { isError } from '../../base/errors.ts';
 import { globMatches } from '../../base/glob.ts';
 import { decodeLossless, encodeLossless } from '../../base/lossless-utf8.ts';
-import { parseConfLines } from './conf-text.ts';
-import { type Config, ConfigError, findDirective } from './config.ts';
+import { normalizeFileEncoding, parseConfLines } from './conf-text.ts';
+import { type Config, ConfigError, findDirective, findValueFileDirective } from './config.ts';
+import { directiveVariables, type Environment } from './environment.ts';
 
 /** Maximum number of errors listed. A file with more is probably not a configuration file. */
 const maxReportedErrors = 50;
@@ -18,12 +21,14 @@ const standardInput = 0;
 interface Line {
   readonly name: string;
   readonly args: readonly string[];
-  /** File and line, such as `x.conf:3`, or empty for the command line. */
+  /** File and line, such as `x.conf:3`, a variable's name, or empty for the command line. */
   readonly location: string;
+  /** True if the value comes from an environment variable or a value file. */
+  readonly isExternal: boolean;
 }
 
 export class ConfReader {
-  readonly #lines: Line[] = [];
+  #lines: Line[] = [];
   readonly #errors: string[] = [];
   /** The chain of files currently being read, used to detect include cycles. */
   readonly #includeStack: string[] = [];
@@ -43,15 +48,59 @@ export class ConfReader {
     this.#read(standardInput, 'standard input', '');
   }
 
+  environment(environment: Environment): void {
+    const setBy = new Map<unknown, string>();
+    for (const { variable, directive, value } of directiveVariables(environment)) {
+      const row = findDirective(directive) ?? findValueFileDirective(directive);
+      const other = setBy.get(row);
+      setBy.set(row, variable);
+      if (other === undefined) this.#addExternal(directive, encodeLossless(value), variable);
+      else this.#addError(variable, `${other} is also set; use only one of them`);
+    }
+  }
+
   directive(name: string, args: readonly string[], location = ''): void {
+    this.#add({ name, args, location, isExternal: false });
+  }
+
+  /** Forgets the directives that came from the environment or from value files. */
+  dropExternal(): void {
+    this.#lines = this.#lines.filter(({ isExternal }) => !isExternal);
+  }
+
+  #add(line: Line): void {
+    const { name, args, location } = line;
     const [first = ''] = args;
+    const target = findValueFileDirective(name);
     if (name.toLowerCase() === 'include') {
       if (args.length === 0) this.#addError(location, 'include requires a file name');
       for (const path of args) this.#include(path, location);
-      return;
+    } else if (target === undefined) {
+      if (name.toLowerCase() === 'dir') this.#directory = resolve(this.#directory, first);
+      this.#lines.push(line);
+    } else if (args.length === 1 && first !== '') this.#addValueFile(target.name, first, location);
+    else this.#addError(location, `${name} requires one file name`);
+  }
+
+  #addValueFile(name: string, path: string, location: string): void {
+    const bytes = this.#readBytes(resolve(this.#directory, path), path, location);
+    if (bytes === undefined) return;
+    const value = normalizeFileEncoding(bytes);
+    if (value.toString().trim() === '') this.#addError(location, `${name}-file: ${path} is empty`);
+    else this.#addExternal(name, value, location);
+  }
+
+  /** A value is literal text, except that a cumulative directive takes lines of arguments. */
+  #addExternal(name: string, value: Buffer, location: string): void {
+    const row = findDirective(name);
+    const lines =
+      row?.lines || row?.group !== undefined
+        ? parseConfLines(value).map(({ words }) => words)
+        : [[decodeLossless(value).replace(/[\r\n]+$/, '')]];
+    for (const args of lines) {
+      if (args === undefined) this.#addError(location, 'unbalanced quotes');
+      else this.#add({ name, args, location, isExternal: true });
     }
-    if (name.toLowerCase() === 'dir') this.#directory = resolve(this.#directory, first);
-    this.#lines.push({ name, args, location });
   }
 
   /**
@@ -70,9 +119,10 @@ export class ConfReader {
 
   /** Applies the valid directives and records an error for each invalid one. */
   applyValid(config: Config): void {
-    for (const { name, args, location } of this.#effectiveLines()) {
+    for (const { name, args, location, isExternal } of this.#effectiveLines()) {
       try {
         config.applyDirective(name, args);
+        if (isExternal) markExternal(config, name, args);
       } catch (error) {
         if (!(error instanceof ConfigError)) throw error;
         this.#addError(location, error.message);
@@ -93,15 +143,23 @@ export class ConfReader {
     return [...last.values()];
   }
 
-  #read(file: string | typeof standardInput, name: string, location: string): void {
-    let bytes: Buffer;
+  #readBytes(
+    file: string | typeof standardInput,
+    name: string,
+    location: string,
+  ): Buffer | undefined {
     try {
-      bytes = readFileSync(typeof file === 'string' ? encodeLossless(file) : file);
+      return readFileSync(typeof file === 'string' ? encodeLossless(file) : file);
     } catch (error) {
       if (!isError(error)) throw error;
       this.#addError(location, `cannot read ${file || name}: ${error.message.replace(/,.*/s, '')}`);
-      return;
+      return undefined;
     }
+  }
+
+  #read(file: string | typeof standardInput, name: string, location: string): void {
+    const bytes = this.#readBytes(file, name, location);
+    if (bytes === undefined) return;
     this.#includeStack.push(String(file));
     for (const { number, words } of parseConfLines(bytes)) {
       const lineLocation = `${name}:${number}`;
@@ -127,6 +185,12 @@ export class ConfReader {
   #addError(location: string, text: string): void {
     this.#errors.push(location === '' ? text : `${location}: ${text}`);
   }
+}
+
+function markExternal(config: Config, name: string, [first = '']: readonly string[]): void {
+  const row = findDirective(name);
+  if (row?.lines) config.externalUsers.add(first);
+  else if (row !== undefined) config.externalValues.set(row.name, config.text(row.name));
 }
 
 /**

@@ -2,6 +2,7 @@
  * Implements CONFIG REWRITE: updates the configuration file so that, together with its includes, it
  * reproduces the running configuration.
  */
+
 import { readFileSync, writeFileSync } from 'node:fs';
 import { RedisError } from '../../base/errors.ts';
 import { encodeLossless } from '../../base/lossless-utf8.ts';
@@ -49,18 +50,19 @@ function overrideIncludedUsers(fileConfig: Config, config: Config, defaultUser: 
       .text('user')
       .replaceAll(/ [^\n]*/g, '')
       .split('\n');
-  const currentUsers = new Set(['', ...names(config)]);
+  const currentUsers = new Set(['', ...names(config), ...config.externalUsers]);
   for (const name of names(fileConfig)) {
     const line = name === 'default' ? defaultUser : `${name} off`;
     if (!currentUsers.has(name)) config.applyDirective('user', line.split(' '));
   }
 }
 
-/** Loads the file and its includes into a new `Config`, ignoring invalid lines. */
+/** Loads the file and its includes into a new `Config`, ignoring invalid lines and value files. */
 function loadConfigFile(path: string): Config {
   const fileConfig = new Config();
   const reader = new ConfReader();
   reader.file(path);
+  reader.dropExternal();
   reader.applyValid(fileConfig);
   return fileConfig;
 }
@@ -70,6 +72,8 @@ function findChangedDirectives(path: string, config: Config): readonly Directive
   const fileConfig = loadConfigFile(path);
   return allDirectives.filter(
     ({ name, startOnly, lines }) =>
-      (lines || !startOnly) && fileConfig.text(name) !== config.configured(name),
+      (lines || !startOnly) &&
+      !config.externalValues.has(name) &&
+      fileConfig.text(name) !== config.configured(name),
   );
 }

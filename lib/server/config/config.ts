@@ -5,6 +5,7 @@
  * `client-output-buffer-limit`, `save`), a line replaces only earlier lines with the same first
  * argument. Values are strings that can represent arbitrary bytes (`base/lossless-utf8.ts`).
  */
+
 import { splitAscii } from '../../base/ascii.ts';
 import { RedisError } from '../../base/errors.ts';
 import { directives } from './directives.ts';
@@ -33,6 +34,17 @@ export function findDirective(name: string): Directive | undefined {
   return byName.get(name.toLowerCase());
 }
 
+/** For a name such as `requirepass-file`, returns the directive whose value the file holds. */
+export function findValueFileDirective(name: string): Directive | undefined {
+  return findDirective(name) ? undefined : findDirective(name.replace(/-file$/i, ''));
+}
+
+/** True if a line of a configuration file may start with this name. */
+export function isDirectiveName(name: string): boolean {
+  const row = findDirective(name) ?? findValueFileDirective(name);
+  return row !== undefined || name.toLowerCase() === 'include';
+}
+
 /**
  * An error in a configuration file or on the command line. The operator sees only the message,
  * without a stack trace.
@@ -59,7 +71,13 @@ export class Config {
   /** The configured values of the directives that `override` has replaced. */
   readonly #overridden = new Map<string, string>();
   readonly #listeners = new Map<string, (() => void)[]>();
-  readonly #validators = new Map<string, ConfigValidator>();
+  readonly #validators = new Map<string, ConfigValidator[]>();
+  /**
+   * The startup values of the directives that come from environment variables and value files.
+   * CONFIG REWRITE does not write these directives, or the users in `externalUsers`.
+   */
+  readonly externalValues: Map<string, string> = new Map();
+  readonly externalUsers: Set<string> = new Set();
   /** Absolute path of the configuration file, or empty if there is none. */
   file = '';
   /**
@@ -120,8 +138,8 @@ export class Config {
   }
 
   /** Registers a validator that CONFIG SET runs before changing this directive. */
-  addValidator(name: string, addValidator: ConfigValidator): void {
-    this.#validators.set(name, addValidator);
+  addValidator(name: string, validator: ConfigValidator): void {
+    this.#validators.set(name, [...(this.#validators.get(name) ?? []), validator]);
   }
 
   /**
@@ -172,10 +190,10 @@ export class Config {
       next.set(row.name, replacesAll ? value : mergeValue(row, this.text(row.name), value));
     }
     for (const name of next.keys()) {
-      const rejection = this.#validators.get(name)?.(
-        (directive) => next.get(directive) ?? this.text(directive),
-      );
-      if (rejection !== undefined) throw setFailure(name, rejection);
+      for (const validate of this.#validators.get(name) ?? []) {
+        const rejection = validate((directive) => next.get(directive) ?? this.text(directive));
+        if (rejection !== undefined) throw setFailure(name, rejection);
+      }
     }
     for (const [name, value] of next) this.#values.set(name, value);
     for (const name of next.keys())
@@ -184,14 +202,19 @@ export class Config {
 
   /**
    * Implements CONFIG REWRITE. `users` holds the `user` lines to write. `defaultUser` is the
-   * default user's line, written if an included file must be overridden. Throws a `RedisError`.
+   * default user's line, written if an included file must be overridden. Returns the names of the
+   * external directives that have changed since startup. Throws a `RedisError`.
    */
-  rewrite(users: readonly string[] = [], defaultUser = ''): void {
+  rewrite(users: readonly string[] = [], defaultUser = ''): readonly string[] {
     if (this.file === '' || this.rewriter === undefined) {
       throw new RedisError('ERR The server is running without a config file');
     }
-    this.#values.set('user', users.join('\n'));
+    const written = users.filter((line) => !this.externalUsers.has(line.replace(/ .*/s, '')));
+    this.#values.set('user', written.join('\n'));
     this.rewriter(this, defaultUser);
+    return [...this.externalValues]
+      .filter(([name, value]) => findDirective(name)?.mutable && this.text(name) !== value)
+      .map(([name]) => name);
   }
 
   /**
