@@ -47,6 +47,10 @@ import {
   type RingTable,
 } from '../../lib/cluster/membership/ring-table.ts';
 import {
+  decodeSentinelStatus,
+  encodeSentinelStatus,
+} from '../../lib/cluster/sentinel/sentinel-status.ts';
+import {
   AcceptorHandshake,
   DiallerHandshake,
   type HandshakeParty,
@@ -249,6 +253,15 @@ export const memberTargets: readonly FuzzTarget[] = [
     values: states,
     write: encodeBallotState,
     read: decodeBallotState,
+  }),
+  codecTarget('Sentinel status', {
+    values: [true, false].map((flag) => ({
+      ...{ run: 7, sequence: 300, epoch: 2, masterId: memberId(1) },
+      ...{ isEligible: flag, seesMaster: !flag },
+      ports: { sentinel: 26_379, sentinelTls: 0, replica: 65_535, replicaTls: 1 },
+    })),
+    write: encodeSentinelStatus,
+    read: decodeSentinelStatus,
   }),
   codecTarget('layout', {
     values: [sampleLayout(1, 1), sampleLayout(5), { ...sampleLayout(3), removed: [memberId(9)] }],

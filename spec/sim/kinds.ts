@@ -18,6 +18,7 @@ import { simulateOverwrites } from './overwrites.ts';
 import { createPlan } from './plan.ts';
 import { simulateQueues } from './queues.ts';
 import { changesRing } from './ring-changes.ts';
+import { simulateSentinels } from './sentinels.ts';
 import { simulateSessions } from './sessions.ts';
 import { type SimOutcome, simulate } from './simulate.ts';
 import { type PlanSizeName, planSizeOf, planSizes } from './sizes.ts';
@@ -36,6 +37,7 @@ const workloads = {
   'multi-key': simulateMultiKey,
   overwrites: simulateOverwrites,
   queues: simulateQueues,
+  sentinels: simulateSentinels,
   sessions: simulateSessions,
   handovers: simulateHandovers,
   sloppy: simulateSloppy,

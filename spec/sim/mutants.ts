@@ -10,6 +10,7 @@ import { linearMutants } from './linear-mutants.ts';
 import { multiKeyMutants } from './multi-key-mutants.ts';
 import type { Mutant } from './mutant-types.ts';
 import { pipelineMutants } from './pipeline-mutants.ts';
+import { sentinelMutants } from './sentinel-mutants.ts';
 import { sloppyMutants } from './sloppy-mutants.ts';
 import { transactionMutants } from './transaction-mutants.ts';
 
@@ -465,6 +466,7 @@ export const mutants: readonly Mutant[] = [
   },
   ...collectionMutants,
   ...counterMutants,
+  ...sentinelMutants,
   ...transactionMutants,
   ...multiKeyMutants,
   ...linearMutants,

@@ -3,6 +3,7 @@
  * that each run the real node (`createNode`). A process can be killed, lose power, stop cleanly or
  * be paused. While it is paused, its events are queued.
  */
+
 import { ownedCopy } from '../../lib/base/bytes.ts';
 import { Deferred, isPromise } from '../../lib/base/maybe-promise.ts';
 import type { Clock, Log, System } from '../../lib/base/runtime/interfaces.ts';
@@ -111,6 +112,7 @@ export class SimMachine {
       if (startIncarnation !== this.incarnation) return;
       this.#node = node;
       this.state = 'up';
+      void node.election?.start();
       this.#options.log('up');
     } catch (error) {
       if (startIncarnation !== this.incarnation) return;

@@ -5,6 +5,7 @@
  *
  * Each message is encoded once and shared by all subscribers of a topic.
  */
+
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { globMatches } from '../../base/glob.ts';
 import { PreparedReply, PushReply, type Reply } from '../../redis/resp/reply.ts';
@@ -180,7 +181,7 @@ export function deliverToSubscribers(
   }
 }
 
-function buildPush(
+export function buildPush(
   kind: SubscriptionKind,
   name: Buffer,
   channel: Buffer,

@@ -1,6 +1,9 @@
 /** The slot map with the addresses that apply to one client's connection. */
+
 import type { SlotMap, SlotMapMember } from '../../model/ring/slot-map.ts';
 import type { CommandContext } from '../core/command.ts';
+import type { Session } from '../session/session.ts';
+import type { Settings } from '../settings/settings.ts';
 
 export interface ClientSlotMapMember extends SlotMapMember {
   /** Empty if none is announced. */
@@ -27,13 +30,14 @@ interface Viewer {
 
 const loopback = '127.0.0.1';
 const maxViewers = 16;
+const tlsPortDirectives = ['tls-port', 'sentinel-tls-port', 'sentinel-replica-tls-port'];
 
 /** Encoded replies are cached by map, so equal viewers must get the same object. */
 const cache = new WeakMap<SlotMap, Map<string, ClientSlotMap>>();
 
 export function clientSlotMap(call: CommandContext): ClientSlotMap {
   const map = call.deps.cluster.slotMap();
-  const viewer = viewerOf(call);
+  const viewer = viewerOf(call.deps.settings, call.session);
   const key = JSON.stringify(viewer);
   const byViewer = cache.get(map) ?? new Map<string, ClientSlotMap>();
   let clientMap = byViewer.get(key);
@@ -48,18 +52,18 @@ export function clientSlotMap(call: CommandContext): ClientSlotMap {
   return clientMap;
 }
 
-function viewerOf({ deps: { settings }, session }: CommandContext): Viewer {
+export function viewerOf(settings: Settings, session: Session): Viewer {
   // Unix sockets have port 0 and do not match.
   const [, localHost = loopback, port] =
     /^\[?(.*?)\]?:([1-9]\d*)$/.exec(session.localAddress) ?? [];
   return {
     localHost,
-    usesTls: Number(port) === settings.number('tls-port'),
+    usesTls: tlsPortDirectives.some((name) => Number(port) === settings.number(name)),
     endpointType: settings.text('cluster-preferred-endpoint-type'),
   };
 }
 
-function memberForViewer(
+export function memberForViewer(
   member: SlotMapMember,
   isSelf: boolean,
   viewer: Viewer,

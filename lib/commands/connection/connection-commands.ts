@@ -24,6 +24,7 @@ import {
 import { notAllowedInClusterError, wrongArgumentCount } from '../protocol/errors.ts';
 import { redisVersion } from '../protocol/redis-version.ts';
 import { unsubscribeFromAll } from '../pubsub/subscription-state.ts';
+import { isOnReplicaPort } from '../sentinel/replica-role.ts';
 import { isResp2Subscriber } from '../session/session.ts';
 import { defaultUserName } from '../session/users.ts';
 import { isClusterEnabled } from '../settings/settings.ts';
@@ -105,8 +106,8 @@ function hello(call: CommandContext, args: readonly Buffer[]): Reply {
     ['version', redisVersion],
     ['proto', session.protocol],
     ['id', session.id],
-    ['mode', isClusterEnabled(deps) ? 'cluster' : 'standalone'],
-    ['role', 'master'],
+    ['mode', deps.server.mode ?? (isClusterEnabled(deps) ? 'cluster' : 'standalone')],
+    ['role', isOnReplicaPort(call) ? 'replica' : 'master'],
     ['modules', []],
   ]);
 }

@@ -12,6 +12,7 @@ import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { PlannedChange } from '../../cluster/membership/ring-changes.ts';
 import type { Refusal } from '../../cluster/membership/serving-state.ts';
 import type { PubSub } from '../../cluster/pubsub/pubsub.ts';
+import type { MasterElection } from '../../cluster/sentinel/master-election.ts';
 import type { RingReport } from '../../cluster/status/ring-report.ts';
 import type { ContextCodec } from '../../model/causal/context.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
@@ -105,6 +106,8 @@ export interface ClusterDeps {
   readonly isMultiNode: boolean;
   /** The slot map for cluster clients; the same object until it changes. */
   slotMap(): SlotMap;
+  /** Undefined unless the node has a Sentinel port. */
+  readonly sentinel?: Pick<MasterElection, 'view' | 'failOver'> | undefined;
   /** The membership changes that DYN.RING can request. */
   readonly changes: RingChanges;
   /**
@@ -182,6 +185,8 @@ export interface MetricsDeps {
 /** The identity, clock and lifecycle of the server process. */
 export interface ServerDeps {
   readonly clientPort: number;
+  /** Set for the commands of the Sentinel port. */
+  readonly mode?: 'sentinel';
   /** The product version, such as `0.1.0`. */
   readonly version: string;
   /** 40 hex digits, regenerated at every startup. */

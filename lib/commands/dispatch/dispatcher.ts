@@ -192,8 +192,12 @@ export class Dispatcher implements Dispatch {
 
   /** Collects the values for the metrics endpoint. */
   measure(): MaybePromise<CommandMetrics> {
-    const session = new Session(0, 'metrics', 'metrics', this.#deps.system.clock.monotonicMs());
-    return collectCommandMetrics(this.#newCall(session));
+    return collectCommandMetrics(this.backgroundContext('metrics'));
+  }
+
+  /** Returns a context for work that no client has requested. */
+  backgroundContext(name: string): CommandContext {
+    return this.#newCall(new Session(0, name, name, this.#deps.system.clock.monotonicMs()));
   }
 
   #respond(

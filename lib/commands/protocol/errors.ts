@@ -42,6 +42,7 @@ const noReplicas =
 const unsupportedCommands: ReadonlyMap<string, string> = new Map([
   ['swapdb', 'databases cannot be swapped: the database number is part of each stored key'],
   ['migrate', 'use DUMP and RESTORE'],
+  ['sentinel', 'Sentinel clients connect to sentinel-port'],
   ['failover', noReplicas],
   ['psync', noReplicas],
   ['sync', noReplicas],

@@ -4,12 +4,14 @@
  * Fields of unsupported features (replicas, eviction, child processes, ...) are reported as
  * constants if monitoring tools expect them.
  */
+
 import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
 import { formatHumanSize } from '../../base/units.ts';
-import { type Reply, Verbatim } from '../../redis/resp/reply.ts';
-import type { CommandContext } from '../core/command.ts';
+import { Verbatim } from '../../redis/resp/reply.ts';
+import type { CommandContext, Handler } from '../core/command.ts';
 import type { InfoFields } from '../core/deps.ts';
 import { redisVersion } from '../protocol/redis-version.ts';
+import { isOnReplicaPort, replicaPortFields } from '../sentinel/replica-role.ts';
 import { isClusterEnabled } from '../settings/settings.ts';
 
 interface Section {
@@ -19,14 +21,19 @@ interface Section {
   readonly fields: (call: CommandContext) => MaybePromise<InfoFields>;
 }
 
-/** The sections by lower-case name, in the order of INFO. */
-const sections: { readonly [name: string]: Section } = {
+/** Sections by lower-case name, in the order of INFO. */
+type Sections = { readonly [name: string]: Section };
+
+const sections: Sections = {
   server: { title: 'Server', fields: serverFields },
   clients: { title: 'Clients', fields: clientFields },
   memory: { title: 'Memory', fields: memoryFields },
   persistence: { title: 'Persistence', fields: ({ deps }) => deps.metrics.persistence() },
   stats: { title: 'Stats', fields: statsFields },
-  replication: { title: 'Replication', fields: replicationFields },
+  replication: {
+    title: 'Replication',
+    fields: (call) => (isOnReplicaPort(call) ? replicaPortFields(call) : replicationFields(call)),
+  },
   cpu: { title: 'CPU', fields: cpuFields },
   modules: { title: 'Modules', fields: () => [] },
   commandstats: { title: 'Commandstats', onlyOnDemand: true, fields: commandStatistics },
@@ -40,24 +47,31 @@ const sections: { readonly [name: string]: Section } = {
   dynamo: { title: 'Dynamo', fields: ({ deps }) => deps.metrics.dynamo() },
 };
 
-export function info(call: CommandContext, args: readonly Buffer[]): MaybePromise<Reply> {
-  const chosen = selectSections(args.slice(1).map((name) => name.toString().toLowerCase()));
-  const texts = chosen.map(({ title, fields }) =>
-    andThen(fields(call), (lines) => `# ${title}\r\n${lines.map(formatLine).join('')}`),
-  );
-  return andThen(Promise.all(texts), (ready) => new Verbatim(ready.join('\r\n')));
+export const info = createInfoHandler(sections);
+
+export function createInfoHandler(available: Sections): Handler {
+  return (call, args) => {
+    const chosen = selectSections(
+      available,
+      args.slice(1).map((name) => name.toString().toLowerCase()),
+    );
+    const texts = chosen.map(({ title, fields }) =>
+      andThen(fields(call), (lines) => `# ${title}\r\n${lines.map(formatLine).join('')}`),
+    );
+    return andThen(Promise.all(texts), (ready) => new Verbatim(ready.join('\r\n')));
+  };
 }
 
 /** The fields of a plain INFO that this node can report without querying its peers. */
 export async function localInfoFields(call: CommandContext): Promise<InfoFields> {
-  const local = selectSections([]).filter(({ fields }) => fields !== keyspaceFields);
+  const local = selectSections(sections, []).filter(({ fields }) => fields !== keyspaceFields);
   return (await Promise.all(local.map(({ fields }) => fields(call)))).flat();
 }
 
-function selectSections(names: readonly string[]): readonly Section[] {
+function selectSections(available: Sections, names: readonly string[]): readonly Section[] {
   const all = names.includes('all') || names.includes('everything');
   const useDefaults = names.length === 0 || names.includes('default');
-  return Object.entries(sections)
+  return Object.entries(available)
     .filter(
       ([name, { onlyOnDemand }]) =>
         all || names.includes(name) || (useDefaults && onlyOnDemand !== true),

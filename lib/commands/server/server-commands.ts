@@ -1,4 +1,5 @@
 /** Server commands: INFO, TIME, ROLE, DEBUG SLEEP and REPLICAOF NO ONE. */
+
 import { RedisError } from '../../base/errors.ts';
 import { Deferred, type MaybePromise } from '../../base/maybe-promise.ts';
 import { type Reply, SimpleString } from '../../redis/resp/reply.ts';
@@ -6,6 +7,7 @@ import { type Command, type CommandContext, stableAcrossRetries } from '../core/
 import { helpSubcommand } from '../core/help.ts';
 import { isKeyword } from '../protocol/arguments.ts';
 import { wrongSubcommand } from '../protocol/errors.ts';
+import { isOnReplicaPort, replicaPortRole } from '../sentinel/replica-role.ts';
 import { info } from './info.ts';
 import { isProtectedActionAllowed } from './protected-actions.ts';
 import { waitCommand } from './wait.ts';
@@ -109,7 +111,7 @@ export const serverCommands: readonly Command[] = [
     since: '2.8.12',
     summary: 'Return the role of the instance in the context of replication',
     syntax: '',
-    handler: () => ['master', 0, []],
+    handler: (call) => (isOnReplicaPort(call) ? replicaPortRole(call) : ['master', 0, []]),
   },
   {
     ...common,

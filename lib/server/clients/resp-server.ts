@@ -8,6 +8,7 @@
  * iteration as the commit. If it ran one iteration later, the clients would split into two
  * alternating groups and the number of commits would double.
  */
+
 import type { Socket } from 'node:net';
 import type { System, Timer } from '../../base/runtime/interfaces.ts';
 import { listenOnAll } from '../../base/runtime/listening.ts';
@@ -32,6 +33,11 @@ import {
   type TlsOptions,
 } from './listeners.ts';
 
+interface TlsPort {
+  readonly port: number;
+  options(): TlsOptions;
+}
+
 export interface RespServerOptions {
   /** Addresses in the syntax of the `bind` directive, such as `*`, `-::*` or `127.0.0.1`. */
   readonly binds: readonly string[];
@@ -40,7 +46,9 @@ export interface RespServerOptions {
    * the Unix socket.
    */
   readonly port?: number;
-  readonly tls?: { readonly port: number; options(): TlsOptions };
+  readonly tls?: TlsPort;
+  /** Further ports that serve the same clients. */
+  readonly secondary?: Pick<RespServerOptions, 'port' | 'tls'>;
   /** If `mode` is 0, the umask determines the socket's permissions. */
   readonly unixSocket?: { readonly path: string; readonly mode: number };
   /** How long `close` waits for commands in flight. */
@@ -52,6 +60,8 @@ export interface RespServerDeps {
   readonly settings: Settings;
   readonly users: UserRegistry;
   readonly system: System;
+  /** The clients of another server in this process, which count toward `maxclients` too. */
+  readonly otherClients?: { readonly count: number } | undefined;
 }
 
 const defaultCloseMs = 2000;
@@ -66,6 +76,7 @@ export class RespServer {
   readonly #settings: Settings;
   readonly #users: UserRegistry;
   readonly #registry: ClientRegistry;
+  readonly #otherClients: RespServerDeps['otherClients'];
   readonly #system: System;
   readonly #options: RespServerOptions;
   readonly #connectionDeps: ConnectionDeps;
@@ -74,7 +85,7 @@ export class RespServer {
   #woken: Connection[] = [];
   #isServiceScheduled = false;
   readonly #listeners: ClientListener[] = [];
-  #tlsListeners: readonly TlsListener[] = [];
+  readonly #tlsListeners: TlsListener[] = [];
   #port = 0;
   #sweepTimer: Timer | undefined;
   #attackLoggedAtMs = Number.NEGATIVE_INFINITY;
@@ -85,6 +96,7 @@ export class RespServer {
     this.#settings = deps.settings;
     this.#users = deps.users;
     this.#registry = deps.registry;
+    this.#otherClients = deps.otherClients;
     this.#system = deps.system;
     this.#options = options;
     this.#connectionDeps = {
@@ -110,7 +122,7 @@ export class RespServer {
 
   /** Opens all configured listeners. Rejects with a `ListenError`. */
   async listen(): Promise<void> {
-    const { binds, port, tls, unixSocket } = this.#options;
+    const { secondary, unixSocket } = this.#options;
     const events: ListenerEvents = {
       // Node.js would replace 0 with its default.
       backlog: Math.max(1, this.#settings.number('tcp-backlog')),
@@ -122,27 +134,39 @@ export class RespServer {
         this.#system.log.notice('client TLS handshake failed', { client, reason });
       },
     };
+    if (secondary !== undefined) await this.#listenOnTcp(secondary, events);
+    this.#port = await this.#listenOnTcp(this.#options, events);
+    if (unixSocket !== undefined) {
+      this.#listeners.push(await listenOnUnixSocket(unixSocket.path, unixSocket.mode, events));
+    }
+    this.#connectionDeps.scheduler.heartbeat();
+    this.#sweepTimer = this.#system.timers.every(sweepPeriodMs, () => this.#sweep());
+  }
+
+  /** Returns the plain port, or else the TLS port, or else 0. */
+  async #listenOnTcp(
+    { port, tls }: Pick<RespServerOptions, 'port' | 'tls'>,
+    events: ListenerEvents,
+  ): Promise<number> {
+    const { binds } = this.#options;
+    let boundPort = 0;
     if (tls !== undefined) {
       const options = tls.options();
       const bound = await listenOnAll(binds, tls.port, (host, listenPort) =>
         listenWithTls(host, listenPort, events, options),
       );
-      this.#tlsListeners = bound.listeners;
+      this.#tlsListeners.push(...bound.listeners);
       this.#listeners.push(...bound.listeners);
-      this.#port = bound.port;
+      boundPort = bound.port;
     }
     if (port !== undefined) {
       const bound = await listenOnAll(binds, port, (host, listenPort) =>
         listenForClients(host, listenPort, events),
       );
       this.#listeners.push(...bound.listeners);
-      this.#port = bound.port;
+      boundPort = bound.port;
     }
-    if (unixSocket !== undefined) {
-      this.#listeners.push(await listenOnUnixSocket(unixSocket.path, unixSocket.mode, events));
-    }
-    this.#connectionDeps.scheduler.heartbeat();
-    this.#sweepTimer = this.#system.timers.every(sweepPeriodMs, () => this.#sweep());
+    return boundPort;
   }
 
   /**
@@ -176,7 +200,7 @@ export class RespServer {
 
   /** Applies the current certificates to all TLS listeners. */
   renewTls(): void {
-    const options = this.#options.tls?.options();
+    const options = (this.#options.tls ?? this.#options.secondary?.tls)?.options();
     if (options !== undefined) for (const listener of this.#tlsListeners) listener.renew(options);
   }
 
@@ -190,7 +214,7 @@ export class RespServer {
     const isLocal = path !== undefined || isLoopback(remoteAddress ?? '');
     const text = admissionError(
       this.#settings,
-      this.#registry.count,
+      this.#registry.count + (this.#otherClients?.count ?? 0),
       isLocal || !this.#users.default.rights.nopass,
     );
     if (text !== undefined) {
@@ -217,7 +241,7 @@ export class RespServer {
       this.#system.clock.monotonicMs(),
     );
     this.#users.resetSession(session);
-    if (this.#options.tls !== undefined) {
+    if (this.#tlsListeners.length > 0) {
       const field = this.#settings.text('tls-auth-clients-user');
       this.#users.authenticateByCertificate(session, certificateIdentities(socket, field));
     }

@@ -7,6 +7,7 @@
 
 import { clusterDirectives } from './cluster-directives.ts';
 import { renameCommandValue } from './rename-command.ts';
+import { sentinelDirectives } from './sentinel-directives.ts';
 import { tlsDirectives } from './tls-directives.ts';
 import { userRules } from './user-rules.ts';
 import {
@@ -66,6 +67,7 @@ export const directives: readonly SupportedDirective[] = [
     ...integer(0, 65535),
     summary: 'HTTP port for /metrics and the probes /livez, /readyz and /health; 0 means none.',
   },
+  ...sentinelDirectives,
   {
     name: 'protected-mode',
     default: 'yes',

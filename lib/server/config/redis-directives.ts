@@ -7,6 +7,7 @@
  * `~`. Unsupported directives enable behaviour that Redynamo cannot provide, so they accept only
  * their default, which disables the feature.
  */
+
 import {
   choice,
   type Directive,
@@ -370,6 +371,6 @@ export const unsupportedDirectives: readonly UnsupportedDirective[] = [
     default: '',
     startOnly: true,
     ...present,
-    advice: 'Sentinel is not needed, because clients can reconnect to any other node of the ring',
+    advice: 'set sentinel-port and sentinel-master-name on every node instead of running Sentinels',
   },
 ];

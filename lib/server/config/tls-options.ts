@@ -1,4 +1,5 @@
 /** Builds and validates the options of the client TLS listener from the `tls-*` directives. */
+
 import { constants, createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -30,7 +31,10 @@ export function watchTlsConfig(config: Config, onChange: () => void): void {
 /**
  * Reads the certificate, key and CA files. Throws a `ConfigError` if they are missing or invalid.
  */
-export function loadTlsOptions(config: Pick<Config, 'baseDirectory' | 'text'>): TlsOptions {
+export function loadTlsOptions(
+  config: Pick<Config, 'baseDirectory' | 'text'>,
+  requiredBy = 'tls-port',
+): TlsOptions {
   const text = (name: string): string => config.text(name);
   const resolvePath = (path: string): string => resolve(config.baseDirectory, path);
   const read = (name: string): Buffer | undefined => {
@@ -41,7 +45,7 @@ export function loadTlsOptions(config: Pick<Config, 'baseDirectory' | 'text'>): 
   };
   const readRequired = (name: string): Buffer => {
     const bytes = read(name);
-    if (bytes === undefined) throw new ConfigError(`tls-port requires ${name}`);
+    if (bytes === undefined) throw new ConfigError(`${requiredBy} requires ${name}`);
     return bytes;
   };
   const requestsClientCert = text('tls-auth-clients') !== 'no';
@@ -55,7 +59,7 @@ export function loadTlsOptions(config: Pick<Config, 'baseDirectory' | 'text'>): 
   const roots = (): Buffer[] => [...bundled, ...(directory?.certificates ?? [])];
   if (requestsClientCert && bundle === undefined && directory === undefined) {
     throw new ConfigError(
-      'tls-port requires tls-ca-cert-file or tls-ca-cert-dir to verify client ' +
+      `${requiredBy} requires tls-ca-cert-file or tls-ca-cert-dir to verify client ` +
         'certificates; set one of them, or set tls-auth-clients no',
     );
   }

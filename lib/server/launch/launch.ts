@@ -3,6 +3,7 @@
  * and accepts clients. Both the executable (`main.ts`) and the embedding API (`index.ts`) use this
  * module, so it must not change process-wide state.
  */
+
 import { RedisError } from '../../base/errors.ts';
 import type { Log, System } from '../../base/runtime/interfaces.ts';
 import {
@@ -34,6 +35,7 @@ import type { Node } from '../node/node.ts';
 import { peerTransportOptions } from '../node/peer-options.ts';
 import { Monitoring } from './monitoring.ts';
 import { ScratchNodes } from './scratch-nodes.ts';
+import { SentinelEndpoint } from './sentinel-endpoint.ts';
 import { capCacheBytes, capMaxclients } from './system-limits.ts';
 
 /**
@@ -88,9 +90,29 @@ export async function launch(
   const dispatch = new SwitchingDispatch();
   const listenOptions = buildListenOptions(config, monitoring);
   const port = listenOptions.port || listenOptions.tls?.port || 0;
-  const deps = { registry: clients, settings: config, users, system };
+  const sentinel = SentinelEndpoint.create(config, system, users);
+  const deps = {
+    registry: clients,
+    settings: config,
+    users,
+    system,
+    otherClients: sentinel?.registry,
+  };
   const server = new RespServer(dispatch, deps, listenOptions);
-  if (listenOptions.tls !== undefined) watchTlsConfig(config, () => server.renewTls());
+  const sentinelOptions = tcpOptions(config, monitoring, 'sentinel-');
+  const sentinelServer =
+    sentinel &&
+    new RespServer(
+      sentinel.dispatch,
+      { ...sentinel, system, otherClients: clients },
+      sentinelOptions,
+    );
+  if (listenOptions.tls ?? listenOptions.secondary?.tls ?? sentinelOptions.tls) {
+    watchTlsConfig(config, () => {
+      server.renewTls();
+      sentinelServer?.renewTls();
+    });
+  }
   const startNode = async (): Promise<Node> => {
     const transport = new PeerTransport(new TcpSockets(log), system, peerTransportOptions(config));
 
@@ -114,10 +136,7 @@ export async function launch(
       process: () => ({ ...processInfo(), configFile: config.file }),
       shutdown: () => handlers.shutdown(),
       restart: () =>
-        switchToNextNode().then(
-          () => monitoring.setNode(node),
-          (error: unknown) => handlers.failed(error),
-        ),
+        switchToNextNode().then(announceNode, (error: unknown) => handlers.failed(error)),
     });
     peerPort = transport.port;
     return started;
@@ -128,11 +147,20 @@ export async function launch(
     releaseClients(clients);
     node = await dispatch.switchTo(Promise.resolve(node?.stop()).then(startNode));
   };
+  /** Directs Sentinel clients and load balancers to the node, once it accepts connections. */
+  const announceNode = async (): Promise<void> => {
+    if (node !== undefined) await sentinel?.serve(node);
+    monitoring.setNode(node);
+  };
+  const closeServers = async (): Promise<void> => {
+    // Clients must be told the next master before they lose their connections.
+    if (node?.election !== undefined) await node.election.stop();
+    await Promise.all([server.close(), sentinelServer?.close()]);
+  };
   let stopped: Promise<void> | undefined;
   const stop = (): Promise<void> => {
     monitoring.stopping();
-    stopped ??= server
-      .close()
+    stopped ??= closeServers()
       .then(() => node?.stop())
       .finally(() => monitoring.close());
     return stopped;
@@ -143,8 +171,9 @@ export async function launch(
     // client can know the port yet.
     if (listenOptions.port === 0) await server.listen();
     await switchToNextNode();
+    await sentinelServer?.listen();
     if (listenOptions.port !== 0) await server.listen();
-    monitoring.setNode(node);
+    await announceNode();
   } catch (error) {
     await stop();
     throw error;
@@ -183,23 +212,32 @@ function buildListenOptions(config: Config, monitoring: Monitoring): RespServerO
   const port = config.number('port');
   const tlsPort = config.number('tls-port');
   const hasSocket = config.text('unixsocket') !== '';
-  const loadTls = (): TlsOptions => {
-    const options = loadTlsOptions(config);
-    monitoring.tlsLoaded(options);
-    return options;
-  };
   return {
-    binds: config.text('bind').split(' '),
-    ...((port > 0 || (tlsPort === 0 && !hasSocket)) && { port }),
-    ...(tlsPort > 0 && {
-      tls: { port: tlsPort, options: loadTls },
-    }),
+    ...tcpOptions(config, monitoring, ''),
+    ...(port === 0 && tlsPort === 0 && !hasSocket && { port }),
+    secondary: tcpOptions(config, monitoring, 'sentinel-replica-'),
     ...(hasSocket && {
       unixSocket: {
         path: resolveDirectivePath(config, 'unixsocket'),
         mode: Number.parseInt(config.text('unixsocketperm'), 8),
       },
     }),
+  };
+}
+
+/** Returns the listeners of the directives `port` and `tls-port` with the given prefix. */
+function tcpOptions(config: Config, monitoring: Monitoring, prefix: string): RespServerOptions {
+  const port = config.number(`${prefix}port`);
+  const tlsPort = config.number(`${prefix}tls-port`);
+  const loadTls = (): TlsOptions => {
+    const options = loadTlsOptions(config, `${prefix}tls-port`);
+    monitoring.tlsLoaded(options);
+    return options;
+  };
+  return {
+    binds: config.text('bind').split(' '),
+    ...(port > 0 && { port }),
+    ...(tlsPort > 0 && { tls: { port: tlsPort, options: loadTls } }),
   };
 }
 

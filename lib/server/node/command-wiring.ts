@@ -9,6 +9,7 @@ import { WeightedSemaphore } from '../../base/runtime/weighted-semaphore.ts';
 import type { RingBootstrap } from '../../cluster/membership/ring-bootstrap.ts';
 import type { RingClock } from '../../cluster/membership/ring-clock.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
+import type { MasterElection } from '../../cluster/sentinel/master-election.ts';
 import type { Command } from '../../commands/core/command.ts';
 import type {
   RingChanges as Changes,
@@ -60,6 +61,7 @@ type Components = InfoSources & {
   readonly replica: Replica;
   readonly sweeper: Sweeper;
   readonly counts: OperationCounts;
+  readonly election: MasterElection | undefined;
   readonly founding: RingBootstrap;
   readonly topology: Topology;
   readonly coordination: Coordination;
@@ -148,6 +150,7 @@ function createCommandDeps(
       report: () => components.reporter.report(),
       members: coordination.members,
       slotMap: () => coordination.slotMaps.current(),
+      sentinel: components.election,
       changes: createRingChanges(components, hostDeps),
       get isMultiNode() {
         return !operations.isSingleNode;

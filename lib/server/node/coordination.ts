@@ -215,6 +215,7 @@ export class Coordination {
     | 'allSupport'
     | 'requireAll'
     | 'outdated'
+    | 'onChange'
     | 'acceptsWrites'
     | 'supports'
     | 'numberOf'

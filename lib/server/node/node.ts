@@ -22,9 +22,10 @@ import { type JoinedRing, RingBootstrap } from '../../cluster/membership/ring-bo
 import { RingClock } from '../../cluster/membership/ring-clock.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import type { PubSub } from '../../cluster/pubsub/pubsub.ts';
+import type { MasterElection } from '../../cluster/sentinel/master-election.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
 import type { Command } from '../../commands/core/command.ts';
-import type { ProcessView } from '../../commands/core/deps.ts';
+import type { CommandDeps, ProcessView } from '../../commands/core/deps.ts';
 import type { Dispatch } from '../../commands/core/dispatch.ts';
 import type { Dispatcher } from '../../commands/dispatch/dispatcher.ts';
 import type { AofSupport } from '../../commands/dump/aof-support.ts';
@@ -69,6 +70,7 @@ import { createMetricsCollector } from './metrics-collector.ts';
 import { ringBootstrapOptions } from './peer-options.ts';
 import { Readiness } from './readiness.ts';
 import { RingReporter } from './ring-reporter.ts';
+import { createMasterElection } from './sentinel-wiring.ts';
 
 interface NodeComponents {
   /** The runtime services, with `ringClock` as their clock. */
@@ -98,6 +100,7 @@ interface NodeComponents {
   readonly pubsub: PubSub;
   readonly coordination: Coordination;
   readonly readiness: Readiness;
+  readonly election: MasterElection | undefined;
   readonly reporter: RingReporter;
 }
 
@@ -127,6 +130,10 @@ export interface NodeDeps {
 
 export interface Node {
   readonly dispatch: Dispatch;
+  /** The services behind `dispatch`, which the Sentinel port shares. */
+  readonly commandDeps: CommandDeps;
+  /** Undefined without a Sentinel port. The host starts it once clients can connect. */
+  readonly election: MasterElection | undefined;
   /** Collects the node's state for `/metrics`. */
   measure(): Promise<NodeSnapshot>;
   /** Returns why the node is not ready for clients, or undefined if it is ready. */
@@ -213,7 +220,8 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
   const coordination = await Coordination.create(localComponents);
   const readiness = new Readiness(coordination, store, system.clock);
   const reporter = new RingReporter({ ...localComponents, coordination, readiness });
-  const components = { ...localComponents, coordination, readiness, reporter };
+  const election = createMasterElection({ ...localComponents, coordination, readiness });
+  const components = { ...localComponents, coordination, readiness, election, reporter };
   const dispatch = createDispatcher(components, deps, saves);
   assignClientIdRange(deps.clients, topology);
   try {
@@ -225,6 +233,8 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
 
   return {
     dispatch,
+    commandDeps: dispatch.backgroundContext('sentinel').deps,
+    election,
     measure: createMetricsCollector(components, dispatch),
     notReadyReason: () => readiness.notReadyReason,
     verified: store.verified,
@@ -285,6 +295,7 @@ async function stop(components: NodeComponents, treeFiles: TreeFileDeps): Promis
   const { founding, background, sweeper, coordination, transport } = components;
   const { store, trees, replica, clock } = components;
   components.reporter.phase = 'stopping';
+  if (components.election !== undefined) await components.election.stop();
   founding.stop();
   background.stop();
   await sweeper.stop();
