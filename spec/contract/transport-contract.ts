@@ -149,7 +149,7 @@ async function listenAsFakePeer(machine: Machine, bytes: Buffer): Promise<Listen
     const party = {
       nodeId,
       clusterName: 'ring',
-      secret,
+      secrets: [secret],
       nonce: advertiseProtocol(random.bytes(16), maxPeerProtocol),
       minProtocol: 1,
       hashes,
@@ -180,7 +180,7 @@ class FakePeer {
     const nodeId = random.bytes(20);
     this.id = nodeId.toString('hex');
     const nonce = advertiseProtocol(random.bytes(16), protocol);
-    const party = { nodeId, clusterName: 'ring', secret, nonce, minProtocol: 1, hashes };
+    const party = { nodeId, clusterName: 'ring', secrets: [secret], nonce, minProtocol: 1, hashes };
     const handshake = new DiallerHandshake(party);
     const socket = from.sockets.connect(to.address, {
       onOpen: () => socket.write([handshake.opening()]),

@@ -76,7 +76,7 @@ function party(index: number): HandshakeParty {
     nonce: advertiseProtocol(nonce, 2),
     minProtocol: 1,
     clusterName: 'carts',
-    secret: 'secret',
+    secrets: ['secret', 'other'],
     hashes,
   };
 }

@@ -147,6 +147,10 @@ export class ChaosTransport implements Transport {
     this.#inner.redial(peer);
   }
 
+  linkCounts(): ReturnType<Transport['linkCounts']> {
+    return this.#inner.linkCounts();
+  }
+
   inboundClosed(peer: PeerId): Deferred<void> {
     return this.#inner.inboundClosed(peer);
   }

@@ -17,6 +17,7 @@ import { simulateMultiKey } from './multi-key.ts';
 import { simulateOverwrites } from './overwrites.ts';
 import { createPlan } from './plan.ts';
 import { simulateQueues } from './queues.ts';
+import { simulateRenewals } from './renewals.ts';
 import { changesRing } from './ring-changes.ts';
 import { simulateSentinels } from './sentinels.ts';
 import { simulateSessions } from './sessions.ts';
@@ -38,6 +39,7 @@ const workloads = {
   overwrites: simulateOverwrites,
   queues: simulateQueues,
   sentinels: simulateSentinels,
+  renewals: simulateRenewals,
   sessions: simulateSessions,
   handovers: simulateHandovers,
   sloppy: simulateSloppy,

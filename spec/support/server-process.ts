@@ -3,6 +3,7 @@
  * its own port and directory. No child outlives the tests: Mocha hooks stop them, and any survivors
  * are killed when the test process exits.
  */
+
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -292,6 +293,7 @@ const probes: { readonly [tool: string]: readonly [string, ...string[]] } = {
   'redis-benchmark': ['redis-benchmark', '--version'],
   'python3-redis': ['/usr/bin/python3', '-c', 'import redis'],
   ip: ['ip', '-V'],
+  openssl: ['openssl', 'version'],
   promtool: ['promtool', '--version'],
   prlimit: ['prlimit', '--version'],
   'mkfs.ext4': ['mkfs.ext4', '-V'],

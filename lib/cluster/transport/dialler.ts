@@ -4,11 +4,18 @@
  *   dialling -> ready -> waiting -> dialling ...      after `end`: ended
  *   ready -> dialling       a stable link broke; calls are queued for the new one
  *   ready -> resting        another address reaches the same peer; `start` dials again
+ *
+ * When either side's secrets or certificates change, the link is renewed (rule: link renewal):
+ *
+ *   1. The dialler opens and authenticates a second link.
+ *   2. It sends `switch` on the old link, and holds back its further requests.
+ *   3. The acceptor answers `switch` on the old link, and holds back its further replies.
+ *   4. The dialler closes the old link and resumes on the new one, whereupon the acceptor does too.
  */
+
 import { emptyBytes } from '../../base/bytes.ts';
 import { Deferred } from '../../base/maybe-promise.ts';
 import type { Timer } from '../../base/runtime/interfaces.ts';
-import type { Handshake } from './handshake.ts';
 import {
   maxBackoffMs,
   maxPendingCalls,
@@ -17,8 +24,20 @@ import {
   pingAfterMs,
   redialMs,
 } from './limits.ts';
-import { frameHeaderBytes, type PeerMessage, pingKind, replyKinds } from './peer-frames.ts';
-import { type LinkContext, type LinkOwner, PeerLink } from './peer-link.ts';
+import {
+  frameHeaderBytes,
+  type PeerMessage,
+  pingKind,
+  renewalKinds,
+  replyKinds,
+} from './peer-frames.ts';
+import {
+  detachedOwner,
+  type HandshakeFactory,
+  type LinkContext,
+  type LinkOwner,
+  PeerLink,
+} from './peer-link.ts';
 import { PendingCalls } from './pending-calls.ts';
 import type { Sockets } from './sockets.ts';
 import {
@@ -33,7 +52,7 @@ import { UnsentCalls } from './unsent-calls.ts';
 export interface DiallerDeps {
   readonly context: LinkContext;
   readonly sockets: Sockets;
-  handshake(): Handshake;
+  handshake(): HandshakeFactory;
   /** Called when the link has completed its handshake. */
   onReady(dialler: Dialler): void;
   /** Called when the link is lost, before its pending calls are failed. */
@@ -53,6 +72,8 @@ export class Dialler implements LinkOwner {
   readonly #calls = new PendingCalls();
   #state: 'resting' | 'dialling' | 'ready' | 'waiting' | 'ended' = 'resting';
   #link: PeerLink | undefined;
+  /** The link that will replace `#link` once it is authenticated. */
+  #successor: PeerLink | undefined;
   #peerId: PeerId = '';
   /** Current delay between connection attempts. */
   #backoffMs = minBackoffMs;
@@ -82,6 +103,41 @@ export class Dialler implements LinkOwner {
 
   get isSuspended(): boolean {
     return this.#state === 'resting';
+  }
+
+  /** The authenticated link, if there is one. */
+  get link(): PeerLink | undefined {
+    return this.#state === 'ready' ? this.#link : undefined;
+  }
+
+  /** Starts to replace the link. If that fails, the old link stays in use. */
+  renew(): void {
+    const { link, dialled } = this;
+    if (!link?.isRenewable || link.isTakingOver || this.#successor !== undefined) return;
+    const owner: LinkOwner = {
+      ...detachedOwner,
+      dialled,
+      onReady: () => this.#switchLink(link, successor),
+      onClosed: () => {
+        this.#successor = undefined;
+      },
+    };
+    const successor = new PeerLink(this.#deps.context, owner, this.#deps.handshake());
+    this.#successor = successor;
+    successor.attach(this.#deps.sockets.connect(this.address, successor));
+  }
+
+  #switchLink(link: PeerLink, successor: PeerLink): void {
+    if (successor.peerId !== link.peerId) {
+      successor.end('another node has this address');
+      return;
+    }
+    link.send(renewalKinds.switch, pingId, link.token, successor.id);
+    successor.takeOver(link);
+    // Tells the acceptor to resume, even if no request follows.
+    successor.send(pingKind, pingId, successor.token, emptyBytes);
+    this.#link = successor;
+    this.#successor = undefined;
   }
 
   start(): void {
@@ -140,6 +196,7 @@ export class Dialler implements LinkOwner {
     const link = this.#link;
     if (link === undefined || this.#state !== 'ready') return;
     link.keepalive(nowMs);
+    if (link.isStale) this.renew();
     if (link.silentMs >= this.#deps.context.silenceMs) link.end('the peer is not responding');
     else if (link.silentMs < pingAfterMs) this.#isPinged = false;
     else if (!this.#isPinged) {
@@ -173,6 +230,8 @@ export class Dialler implements LinkOwner {
     if (kind === replyKinds.ok) this.#calls.resolve(requestId, body);
     else if (kind === replyKinds.part) this.#calls.deliverPart(requestId, body);
     else if (kind === replyKinds.refused) this.#calls.reject(requestId, body.toString());
+    else if (kind === renewalKinds.request) this.renew();
+    else if (kind === renewalKinds.switch) link.finishTakeover();
     else link.abort(`frame type ${kind} is not a reply`);
   }
 
@@ -183,7 +242,7 @@ export class Dialler implements LinkOwner {
     logLimiter.log('verbose', this.dialled, 'the connection to a peer failed or was closed', {
       reason,
     });
-    this.#link = undefined;
+    this.#dropLinks();
     this.#state = 'waiting';
     if (wasReady && nowMs - this.#readyAtMs >= redialMs) {
       this.#dialAgain();
@@ -234,10 +293,16 @@ export class Dialler implements LinkOwner {
     const wasReady = this.#state === 'ready';
     this.#state = state;
     this.#redial?.cancel();
-    this.#link?.close();
-    this.#link = undefined;
+    this.#dropLinks();
     this.#giveUpRedial();
     if (wasReady) this.#onLinkLost();
+  }
+
+  #dropLinks(): void {
+    this.#link?.close();
+    this.#successor?.close();
+    this.#link = undefined;
+    this.#successor = undefined;
   }
 
   #onLinkLost(): void {

@@ -7,19 +7,23 @@
  *   dialler   response   0 | proof (32)
  *   acceptor  welcome    0 | token u48
  *
- *   proof = HMAC-SHA256(secret, role | version | both nonces | both ids | name)
+ *   proof = HMAC-SHA256(secret, role | version | both nonces | both ids | name | channel binding)
  *
  * `name` is the cluster name, and the dialler's values precede the acceptor's. The nonces prevent
  * replay and the role prevents reflection. To reject a link, a side sends a code from
  * `handshakeRefusals` in place of the 0; an unauthenticated node learns nothing else. The sides
  * strictly alternate, so any bytes beyond the expected message are a protocol violation.
+ *
+ * From protocol 3, an acceptor with two secrets sends 128 in place of the 0, and a proof for each.
+ * The handshake succeeds if the sides have any secret in common. The channel binding, empty without
+ * TLS, stops a third party with a valid certificate from relaying the proofs.
  */
 
 import { assert } from '../../base/assert.ts';
 import { emptyBytes, readU48, writeU48 } from '../../base/bytes.ts';
 import { encodeLossless } from '../../base/lossless-utf8.ts';
 import type { Hashes } from '../../base/runtime/interfaces.ts';
-import { advertisedProtocol, outdatedPeerText } from './peer-protocol.ts';
+import { advertisedProtocol, outdatedPeerText, rotationProtocol } from './peer-protocol.ts';
 
 /** The version of these four messages. The nonces carry the version of the peer protocol. */
 export const handshakeVersion = 2;
@@ -37,6 +41,9 @@ const challengeBytes = statusAt + 1 + nonceBytes + idBytes + proofBytes;
 const responseBytes = 1 + proofBytes;
 const welcomeBytes = 1 + 6;
 const statusOk = 0;
+const statusTwoProofs = 128;
+/** The first byte of a TLS connection. */
+export const tlsHandshakeByte = 0x16;
 
 /**
  * Reasons for rejecting a link. The codes are part of the wire format: append only. Code 0 is never
@@ -48,6 +55,8 @@ export const handshakeRefusals = {
   cluster: { code: 2, text: 'the cluster-names differ' },
   secret: { code: 3, text: 'the peer-secrets differ' },
   remote: { code: 4, text: 'without peer-secret only nodes of the same machine may connect' },
+  plaintext: { code: 5, text: 'the link is not encrypted, but tls-cluster yes requires TLS' },
+  encrypted: { code: 0, text: 'it tried TLS, but tls-cluster is off on this node' },
   /** Sent as `version`, which the outdated peer can decode. */
   outdated: { code: 1, text: `it ${outdatedPeerText}` as string },
 } as const;
@@ -74,6 +83,8 @@ export type HandshakeStep =
       readonly peerId: Buffer;
       readonly token: number;
       readonly protocol: number;
+      /** Identifies the link to both sides. */
+      readonly linkId: Buffer;
     }
   | HandshakeRefused;
 
@@ -82,16 +93,16 @@ export interface Handshake {
   opening(): Buffer;
   /** Processes received bytes. Must not be called after a `done` or `refused` step. */
   receive(bytes: Buffer): HandshakeStep;
-  /**
-   * Called instead of `opening` to reject a node on another machine when no secret is configured.
-   */
-  refuseRemote(): HandshakeRefused;
+  /** Called instead of `opening` to reject a connection that the security settings forbid. */
+  refuse(refusal: Refusal): HandshakeRefused;
 }
 
 export interface HandshakeParty {
   readonly nodeId: Buffer;
   readonly clusterName: string;
-  readonly secret: string;
+  /** The one or two valid secrets, preferred one first. */
+  readonly secrets: readonly string[];
+  readonly channelBinding?: Buffer | undefined;
   /** A value that is unique to this handshake, from `advertiseProtocol`. */
   readonly nonce: Buffer;
   /** An authenticated peer with an older protocol is refused. */
@@ -106,16 +117,35 @@ interface Session {
   readonly acceptorId: Buffer;
 }
 
-function computeProof(role: 'D' | 'A', party: HandshakeParty, session: Session): Buffer {
+function computeProof(
+  role: 'D' | 'A',
+  party: HandshakeParty,
+  session: Session,
+  secret: string,
+): Buffer {
   return party.hashes.hmacSha256(
-    encodeLossless(party.secret),
+    encodeLossless(secret),
     Buffer.from([role.charCodeAt(0), handshakeVersion]),
     session.diallerNonce,
     session.acceptorNonce,
     session.diallerId,
     session.acceptorId,
     Buffer.from(party.clusterName),
+    party.channelBinding ?? emptyBytes,
   );
+}
+
+/** Returns the first of this side's secrets that produces one of the other side's proofs. */
+function findProvenSecret(
+  role: 'D' | 'A',
+  party: HandshakeParty,
+  session: Session,
+  proofs: readonly Buffer[],
+): string | undefined {
+  return party.secrets.find((secret) => {
+    const expected = computeProof(role, party, session, secret);
+    return proofs.some((proof) => party.hashes.equal(proof, expected));
+  });
 }
 
 function validateParty(party: HandshakeParty): void {
@@ -178,8 +208,8 @@ export class DiallerHandshake implements Handshake {
     return Buffer.concat([magic, version, nonce, nodeId, Buffer.from([name.length]), name]);
   }
 
-  refuseRemote(): HandshakeRefused {
-    return refuse('remote', emptyBytes);
+  refuse(refusal: Refusal): HandshakeRefused {
+    return refuse(refusal, emptyBytes);
   }
 
   receive(bytes: Buffer): HandshakeStep {
@@ -195,9 +225,10 @@ export class DiallerHandshake implements Handshake {
     if (received[versionAt] !== handshakeVersion) {
       return refuse('version', emptyBytes, String(received[versionAt]));
     }
-    if (status !== statusOk) return refusedByPeer(status);
-    if (received.length < challengeBytes) return needMore;
-    if (received.length > challengeBytes) return stranger;
+    if (status !== statusOk && status !== statusTwoProofs) return refusedByPeer(status);
+    const expectedBytes = challengeBytes + (status === statusTwoProofs ? proofBytes : 0);
+    if (received.length < expectedBytes) return needMore;
+    if (received.length > expectedBytes) return stranger;
     const idAt = statusAt + 1 + nonceBytes;
     const session = {
       diallerNonce: this.#party.nonce,
@@ -205,15 +236,19 @@ export class DiallerHandshake implements Handshake {
       diallerId: this.#party.nodeId,
       acceptorId: received.subarray(idAt, idAt + idBytes),
     };
-    const proof = received.subarray(idAt + idBytes);
-    if (!this.#party.hashes.equal(proof, computeProof('A', this.#party, session))) {
+    const proofs = [
+      received.subarray(idAt + idBytes, challengeBytes),
+      received.subarray(-proofBytes),
+    ];
+    const secret = findProvenSecret('A', this.#party, session, proofs);
+    if (secret === undefined) {
       return refuse('secret', Buffer.from([handshakeRefusals.secret.code]));
     }
     const protocol = agreedProtocol(session);
     if (protocol < this.#party.minProtocol) return refuseOutdated(protocol, session.acceptorId);
     this.#session = session;
     this.#received = emptyBytes;
-    const ownProof = computeProof('D', this.#party, session);
+    const ownProof = computeProof('D', this.#party, session, secret);
     return { kind: 'more', send: Buffer.concat([Buffer.from([statusOk]), ownProof]) };
   }
 
@@ -229,6 +264,7 @@ export class DiallerHandshake implements Handshake {
       peerId: session.acceptorId,
       token: readU48(received, 1),
       protocol: agreedProtocol(session),
+      linkId: session.diallerNonce,
     };
   }
 }
@@ -250,8 +286,8 @@ export class AcceptorHandshake implements Handshake {
     return emptyBytes;
   }
 
-  refuseRemote(): HandshakeRefused {
-    return refuse('remote', refusalBytes('remote'));
+  refuse(refusal: Refusal): HandshakeRefused {
+    return refuse(refusal, refusalBytes(refusal));
   }
 
   receive(bytes: Buffer): HandshakeStep {
@@ -261,7 +297,8 @@ export class AcceptorHandshake implements Handshake {
 
   #readHello(): HandshakeStep {
     const received = this.#received;
-    const { clusterName, nodeId, nonce } = this.#party;
+    const { clusterName, nodeId, nonce, secrets } = this.#party;
+    if (received[0] === tlsHandshakeByte) return refuse('encrypted', emptyBytes);
     if (!beginsWithMagic(received)) return stranger;
     const version = received[versionAt];
     if (version === undefined) return needMore;
@@ -276,18 +313,18 @@ export class AcceptorHandshake implements Handshake {
     const name = received.toString('utf8', nameLengthAt + 1);
     if (name !== clusterName) return refuse('cluster', refusalBytes('cluster'), name);
     const idAt = nonceAt + nonceBytes;
-    this.#session = {
+    const session = {
       diallerNonce: received.subarray(nonceAt, idAt),
       acceptorNonce: nonce,
       diallerId: received.subarray(idAt, nameLengthAt),
       acceptorId: nodeId,
     };
     this.#received = emptyBytes;
-    const header = Buffer.concat([magic, Buffer.from([handshakeVersion, statusOk]), nonce, nodeId]);
-    return {
-      kind: 'more',
-      send: Buffer.concat([header, computeProof('A', this.#party, this.#session)]),
-    };
+    this.#session = session;
+    const offered = secrets.slice(0, agreedProtocol(session) < rotationProtocol ? 1 : 2);
+    const proofs = offered.map((secret) => computeProof('A', this.#party, session, secret));
+    const header = Buffer.from([handshakeVersion, proofs.length > 1 ? statusTwoProofs : statusOk]);
+    return { kind: 'more', send: Buffer.concat([magic, header, nonce, nodeId, ...proofs]) };
   }
 
   #readResponse(session: Session): HandshakeStep {
@@ -296,7 +333,7 @@ export class AcceptorHandshake implements Handshake {
     if (status !== undefined && status !== statusOk) return refusedByPeer(status);
     if (received.length < responseBytes) return needMore;
     if (received.length > responseBytes) return stranger;
-    if (!this.#party.hashes.equal(received.subarray(1), computeProof('D', this.#party, session))) {
+    if (findProvenSecret('D', this.#party, session, [received.subarray(1)]) === undefined) {
       return refuse('secret', Buffer.from([handshakeRefusals.secret.code]));
     }
     const protocol = agreedProtocol(session);
@@ -305,6 +342,13 @@ export class AcceptorHandshake implements Handshake {
     welcome[0] = statusOk;
     const token = this.#token();
     writeU48(welcome, token, 1);
-    return { kind: 'done', send: welcome, peerId: session.diallerId, token, protocol };
+    return {
+      kind: 'done',
+      send: welcome,
+      peerId: session.diallerId,
+      token,
+      protocol,
+      linkId: session.diallerNonce,
+    };
   }
 }

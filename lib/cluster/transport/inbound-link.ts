@@ -3,6 +3,7 @@
  * order. Every reply carries a reading of the local clock, and a request that echoes that reading
  * must have been sent after it.
  */
+
 import { emptyBytes } from '../../base/bytes.ts';
 import { runWithCallbacks } from '../../base/maybe-promise.ts';
 import {
@@ -16,6 +17,7 @@ import {
   maxRequestKind,
   type PeerMessage,
   pingKind,
+  renewalKinds,
   replyKinds,
 } from './peer-frames.ts';
 import type { LinkContext, LinkOwner, PeerLink } from './peer-link.ts';
@@ -24,6 +26,8 @@ import { type PeerId, type PeerRequestHandler, refusalText } from './transport.t
 export interface InboundLinkDeps {
   readonly context: LinkContext;
   handlerOf(kind: number): PeerRequestHandler | undefined;
+  /** Takes another of the peer's authenticated links away from its `InboundLink`. */
+  takeLink(taker: InboundLink, id: Buffer): PeerLink | undefined;
   onReady(inbound: InboundLink): void;
   onClosed(inbound: InboundLink): void;
 }
@@ -44,6 +48,10 @@ export class InboundLink implements LinkOwner {
 
   constructor(deps: InboundLinkDeps) {
     this.#deps = deps;
+  }
+
+  get link(): PeerLink | undefined {
+    return this.#link;
   }
 
   set link(link: PeerLink) {
@@ -72,6 +80,7 @@ export class InboundLink implements LinkOwner {
     const link = this.#link;
     if (link === undefined) return;
     link.keepalive(nowMs);
+    if (link.isStale) this.renew();
     if (link.silentMs > maxRequestAgeMs) link.end('the peer is not responding');
     else if (this.#receivedSinceKeepalive && !this.#sentSinceKeepalive)
       this.#ok(heartbeatId, emptyBytes);
@@ -80,8 +89,26 @@ export class InboundLink implements LinkOwner {
   }
 
   sendHeartbeat(): void {
-    this.#ok(heartbeatId, emptyBytes);
-    this.#link?.flush();
+    this.#sentSinceKeepalive = true;
+    this.#link?.sendNow(replyKinds.ok, heartbeatId, Math.floor(this.#nowMs()));
+  }
+
+  /** Asks the peer to replace the link; see `dialler.ts`. */
+  renew(): void {
+    if (this.#link?.isRenewable) this.#sendReply(renewalKinds.request, heartbeatId, emptyBytes);
+  }
+
+  #switchLink(id: Buffer): void {
+    const link = this.#link;
+    const successor = this.#deps.takeLink(this, id);
+    if (link === undefined || successor === undefined) {
+      this.end('the link that should replace this one has closed');
+      return;
+    }
+    this.#sendReply(renewalKinds.switch, heartbeatId, emptyBytes);
+    successor.takeOver(link);
+    link.detach();
+    this.#link = successor;
   }
 
   onReady(): void {
@@ -90,6 +117,7 @@ export class InboundLink implements LinkOwner {
   }
 
   onReceived(): void {
+    this.#link?.finishTakeover();
     this.#receivedSinceKeepalive = true;
     const nowMs = this.#nowMs();
     const ms = nowMs - this.#receivedAtMs;
@@ -105,6 +133,7 @@ export class InboundLink implements LinkOwner {
     const { kind, requestId } = message;
     const ageMs = Math.max(0, this.#nowMs() - message.token);
     if (kind === pingKind) this.#ok(requestId, emptyBytes);
+    else if (kind === renewalKinds.switch) this.#switchLink(message.body);
     else if (kind > maxRequestKind) this.#link?.abort(`frame type ${kind} is not a request`);
     else if (ageMs > maxRequestAgeMs) this.#refuse(requestId, 'ERR stale request');
     else if (this.#isBusy()) this.#refuse(requestId, 'BUSY too many requests are being handled');

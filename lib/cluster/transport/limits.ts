@@ -7,6 +7,8 @@
 export const connectTimeoutMs = 1000;
 /** Time allowed for the whole handshake. */
 export const handshakeTimeoutMs = 3000;
+/** After the security settings change, a link that cannot be renewed in this time is closed. */
+export const renewalTimeoutMs = 10_000;
 /** How long a rejected connection stays open so that the other side can read the reason. */
 export const refusalLingerMs = 1000;
 /** Maximum number of unauthenticated inbound links. A further one closes the oldest. */

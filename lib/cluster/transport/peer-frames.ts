@@ -16,6 +16,7 @@
  * and an oversized frame is rejected from its header. A long frame's buffer may be allocated in
  * full, because untouched pages use no physical memory.
  */
+
 import { assert } from '../../base/assert.ts';
 import {
   copyInto,
@@ -40,6 +41,14 @@ export const replyKinds = {
 
 /** A transport-level keepalive request. */
 export const pingKind = 203;
+
+/** Messages that move a link's traffic to a new connection; see `dialler.ts`. */
+export const renewalKinds = {
+  /** Asks the dialler to renew the link. */
+  request: 205,
+  /** The last message in each direction of the old link. The dialler's holds the new link's ID. */
+  switch: 206,
+} as const;
 
 const lengthBytes = 4;
 const messageHeaderBytes = lengthBytes + 1 + 4;

@@ -8,16 +8,26 @@
  * in a single frame and write at the end of that tick.
  */
 
+import { emptyBytes } from '../../base/bytes.ts';
+import { noop } from '../../base/maybe-promise.ts';
 import type { System, Timer } from '../../base/runtime/interfaces.ts';
-import { type Handshake, type HandshakeRefused, handshakeRefusals } from './handshake.ts';
+import {
+  type Handshake,
+  type HandshakeParty,
+  type HandshakeRefused,
+  handshakeRefusals,
+} from './handshake.ts';
 import {
   connectTimeoutMs,
   handshakeTimeoutMs,
   keepaliveIntervalMs,
   refusalLingerMs,
+  renewalTimeoutMs,
 } from './limits.ts';
 import { FrameReader, FrameWriter, type PeerMessage } from './peer-frames.ts';
 import type { PeerLogLimiter } from './peer-log-limiter.ts';
+import { rotationProtocol } from './peer-protocol.ts';
+import { type PeerSecurity, validSecrets } from './peer-security.ts';
 import type { Socket, SocketEvents } from './sockets.ts';
 import type { OutdatedPeerListener, PeerId, SentCounts } from './transport.ts';
 
@@ -33,6 +43,20 @@ export interface LinkOwner {
   onClosed(reason: string): void;
 }
 
+/** The owner of a link whose events no longer matter, or do not matter yet. */
+export const detachedOwner: LinkOwner = {
+  dialled: undefined,
+  onReady: noop,
+  onReceived: noop,
+  onMessage: noop,
+  onClosed: noop,
+};
+
+/** Creates the handshake once the socket is open, because the credentials depend on it. */
+export type HandshakeFactory = (
+  credentials: Pick<HandshakeParty, 'secrets' | 'channelBinding'>,
+) => Handshake;
+
 /** Settings and services shared by all links of a transport. */
 export interface LinkContext {
   readonly system: System;
@@ -40,8 +64,8 @@ export interface LinkContext {
   readonly maxFrameBytes: number;
   /** A link that receives nothing for this long is closed. */
   readonly silenceMs: number;
-  /** Without a secret, only nodes on this machine are accepted as peers. */
-  readonly hasSecret: boolean;
+  /** Replaced by a new object whenever a secret or certificate changes. */
+  security: PeerSecurity;
   readonly sent: SentCounts;
   readonly onOutdated: OutdatedPeerListener;
   /** Schedules the link's `flush` for the end of this tick. */
@@ -53,9 +77,15 @@ export class PeerLink implements SocketEvents {
   peerId: PeerId = '';
   /** The latest token received. On an outbound link it is a reading of the peer's clock. */
   token = 0;
+  /** The same on both sides. Empty until the handshake has completed. */
+  id: Buffer = emptyBytes;
+  /** False if the peer's protocol predates link renewal. */
+  isRenewable = false;
   readonly #context: LinkContext;
-  readonly #owner: LinkOwner;
-  readonly #handshake: Handshake;
+  readonly #security: PeerSecurity;
+  readonly #createHandshake: HandshakeFactory;
+  #handshake: Handshake | undefined;
+  #owner: LinkOwner;
   readonly #reader: FrameReader;
   readonly #writer = new FrameWriter();
   #state: 'opening' | 'authenticating' | 'refused' | 'ready' | 'closed' = 'opening';
@@ -63,19 +93,58 @@ export class PeerLink implements SocketEvents {
   #deadline: Timer | undefined;
   #keepaliveAtMs = 0;
   #silentMs = 0;
+  #staleMs = 0;
+  /** The link that this one is replacing. Output is held back until it has drained. */
+  #predecessor: PeerLink | undefined;
 
-  constructor(context: LinkContext, owner: LinkOwner, handshake: Handshake) {
+  constructor(context: LinkContext, owner: LinkOwner, createHandshake: HandshakeFactory) {
     this.#context = context;
     this.#owner = owner;
-    this.#handshake = handshake;
+    this.#security = context.security;
+    this.#createHandshake = createHandshake;
     this.#reader = new FrameReader(context.maxFrameBytes);
   }
 
   /** Must be called immediately after the socket is created. */
   attach(socket: Socket): void {
     this.#socket = socket;
-    if (this.#owner.dialled === undefined) this.onOpen();
-    else this.#setDeadline(connectTimeoutMs);
+    if (this.#owner.dialled !== undefined) this.#setDeadline(connectTimeoutMs);
+    else if (socket.isNegotiating) this.#setDeadline(handshakeTimeoutMs);
+    else this.onOpen();
+  }
+
+  get isEncrypted(): boolean {
+    return this.#socket?.channelBinding !== undefined;
+  }
+
+  /** True if the security settings have changed since this link was created. */
+  get isStale(): boolean {
+    return this.#security !== this.#context.security;
+  }
+
+  get isTakingOver(): boolean {
+    return this.#predecessor !== undefined;
+  }
+
+  /** Adopts the owner of `predecessor`, and buffers all output until `finishTakeover`. */
+  takeOver(predecessor: PeerLink): void {
+    predecessor.flush();
+    this.#owner = predecessor.#owner;
+    this.#predecessor = predecessor;
+  }
+
+  /** Closes the predecessor, if there is one, and sends the buffered output. */
+  finishTakeover(): void {
+    if (this.#predecessor === undefined) return;
+    this.#predecessor.close();
+    this.#predecessor = undefined;
+    this.#silentMs = 0;
+    this.flush();
+  }
+
+  /** Stops reporting events to the owner. */
+  detach(): void {
+    this.#owner = detachedOwner;
   }
 
   #setDeadline(ms: number): void {
@@ -90,7 +159,7 @@ export class PeerLink implements SocketEvents {
 
   /** Time since anything was received, excluding local process pauses. */
   get silentMs(): number {
-    return this.#silentMs;
+    return this.#predecessor?.silentMs ?? this.#silentMs;
   }
 
   send(kind: number, requestId: number, token: number, body: Buffer): void {
@@ -102,14 +171,33 @@ export class PeerLink implements SocketEvents {
     this.#writer.write(kind, requestId, token, body);
   }
 
+  /** Sends an empty message at once, even during a takeover. */
+  sendNow(kind: number, requestId: number, token: number): void {
+    if (this.#predecessor === undefined) {
+      this.send(kind, requestId, token, emptyBytes);
+      this.flush();
+    } else {
+      const writer = new FrameWriter();
+      writer.write(kind, requestId, token, emptyBytes);
+      this.#socket?.write(writer.take());
+    }
+  }
+
   flush(): void {
+    if (this.#predecessor !== undefined) return;
     if (this.#state === 'ready' && this.#writer.bytes > 0) this.#socket?.write(this.#writer.take());
   }
 
-  /** Updates the idle time. Called every `keepaliveIntervalMs`. */
+  /** Updates the idle time, and ends a link that stays stale. Called every `keepaliveIntervalMs`. */
   keepalive(nowMs: number): void {
-    this.#silentMs += Math.min(nowMs - this.#keepaliveAtMs, 2 * keepaliveIntervalMs);
+    const elapsedMs = Math.min(nowMs - this.#keepaliveAtMs, 2 * keepaliveIntervalMs);
+    this.#silentMs += elapsedMs;
     this.#keepaliveAtMs = nowMs;
+    this.#predecessor?.keepalive(nowMs);
+    if (this.isStale) this.#staleMs += elapsedMs;
+    if (this.#staleMs < renewalTimeoutMs) return;
+    this.#warn('closing a peer link that could not be renewed with the new security settings');
+    this.end('the security settings have changed');
   }
 
   /** Closes the link and notifies the owner. */
@@ -131,15 +219,29 @@ export class PeerLink implements SocketEvents {
     this.#state = 'closed';
     this.#deadline?.cancel();
     this.#socket?.destroy();
+    this.#predecessor?.close();
+  }
+
+  onTlsStart(): void {
+    this.#setDeadline(handshakeTimeoutMs);
+  }
+
+  onTlsFailure(reason: string): void {
+    this.#warn('the TLS handshake with a peer failed', { reason });
   }
 
   onOpen(): void {
-    if (this.#state !== 'opening') return;
+    const socket = this.#socket;
+    if (this.#state !== 'opening' || socket === undefined) return;
     this.#state = 'authenticating';
     this.#setDeadline(handshakeTimeoutMs);
-    const { hasSecret } = this.#context;
-    if (hasSecret || this.#socket?.isLoopback === true) this.#writeRaw(this.#handshake.opening());
-    else this.#refuse(this.#handshake.refuseRemote());
+    const { security } = this.#context;
+    const secrets = validSecrets(security, socket);
+    const handshake = this.#createHandshake({ secrets, channelBinding: socket.channelBinding });
+    this.#handshake = handshake;
+    if (security.requiresTls && !this.isEncrypted) this.#refuse(handshake.refuse('plaintext'));
+    else if (secrets.length === 0) this.#refuse(handshake.refuse('remote'));
+    else this.#writeRaw(handshake.opening());
   }
 
   onBytes(bytes: Buffer): void {
@@ -152,7 +254,8 @@ export class PeerLink implements SocketEvents {
   }
 
   #continueHandshake(bytes: Buffer): void {
-    const step = this.#handshake.receive(bytes);
+    const step = this.#handshake?.receive(bytes);
+    if (step === undefined) return;
     if (step.kind === 'refused') {
       this.#refuse(step);
       return;
@@ -163,6 +266,8 @@ export class PeerLink implements SocketEvents {
     this.#state = 'ready';
     this.peerId = step.peerId.toString('hex');
     this.token = step.token;
+    this.id = step.linkId;
+    this.isRenewable = step.protocol >= rotationProtocol;
     this.#keepaliveAtMs = this.#context.system.clock.monotonicMs();
     this.#context.logLimiter.clear(this.#host());
     this.#owner.onReady();

@@ -8,7 +8,9 @@
  * nonces are entirely random. The proofs cover both nonces, which prevents a forced downgrade.
  */
 export const minPeerProtocol = 2;
-export const maxPeerProtocol = 2;
+export const maxPeerProtocol = 3;
+/** The version that added link renewal and challenges with two proofs. */
+export const rotationProtocol = 3;
 
 /** Completes a sentence about a peer whose protocol is below `minPeerProtocol`. */
 export const outdatedPeerText: string =

@@ -30,8 +30,10 @@ import { maxRequestKind } from './peer-frames.ts';
 import { type LinkContext, PeerLink } from './peer-link.ts';
 import { PeerLogLimiter } from './peer-log-limiter.ts';
 import { advertiseProtocol, maxPeerProtocol, minPeerProtocol } from './peer-protocol.ts';
+import type { PeerSecurity } from './peer-security.ts';
 import type { Listener, Socket, SocketEvents, Sockets } from './sockets.ts';
 import type {
+  LinkCounts,
   OutdatedPeerListener,
   PartListener,
   PeerAddress,
@@ -41,11 +43,9 @@ import type {
   Transport,
 } from './transport.ts';
 
-export interface PeerTransportOptions {
+export interface PeerTransportOptions extends PeerSecurity {
   /** At most 255 bytes. */
   readonly clusterName: string;
-  /** The shared peer secret. If it is empty, only nodes on this machine may connect. */
-  readonly secret: string;
   /** Addresses to listen on, in the syntax of the `bind` directive. */
   readonly binds: readonly string[];
   /** Port 0 picks any free port. */
@@ -106,7 +106,7 @@ export class PeerTransport implements Transport {
       logLimiter: new PeerLogLimiter(system),
       maxFrameBytes: options.maxFrameBytes,
       silenceMs: Math.max(minLinkTimeoutMs, options.silenceMs ?? 0),
-      hasSecret: options.secret !== '',
+      security: options,
       sent: this.sent,
       onOutdated: (peer, dialled) => {
         for (const listener of this.#outdatedListeners) listener(peer, dialled);
@@ -116,7 +116,10 @@ export class PeerTransport implements Transport {
     this.#diallerDeps = {
       context: this.#context,
       sockets,
-      handshake: () => new DiallerHandshake(this.#party()),
+      handshake: () => {
+        const party = this.#party();
+        return (credentials) => new DiallerHandshake({ ...party, ...credentials });
+      },
       onReady: (dialler) => this.#handleConnected(dialler),
       onLost: (dialler) => this.#handleLost(dialler),
       onUnreachable: (dialler) => this.#handleUnreachable(dialler),
@@ -128,6 +131,13 @@ export class PeerTransport implements Transport {
     this.#inboundDeps = {
       context: this.#context,
       handlerOf: (kind) => this.#handlers[kind],
+      takeLink: (taker, id) => {
+        const found = [...this.#inbound].find(
+          (other) => other !== taker && other.peerId === taker.peerId && other.link?.id.equals(id),
+        );
+        if (found !== undefined) this.#inbound.delete(found);
+        return found?.link;
+      },
       onReady: (inbound) => {
         this.#unauthenticated.delete(inbound);
         this.#inbound.add(inbound);
@@ -142,6 +152,28 @@ export class PeerTransport implements Transport {
 
   get port(): number {
     return this.#port;
+  }
+
+  linkCounts(): LinkCounts {
+    const links = this.#linkOwners().flatMap(({ link }) => link ?? []);
+    return {
+      open: links.length,
+      plaintext: links.filter((link) => !link.isEncrypted).length,
+      renewing: links.filter((link) => link.isStale || link.isTakingOver).length,
+    };
+  }
+
+  /** Authenticates all links again. Also call it when the certificates of the sockets change. */
+  setSecurity(security: PeerSecurity): void {
+    this.#context.security = { ...security };
+    // Deferred, so that several changes in one tick cause one renewal.
+    this.#system.timers.soon(() => {
+      for (const owner of this.#linkOwners()) owner.renew();
+    });
+  }
+
+  #linkOwners(): readonly (Dialler | InboundLink)[] {
+    return [...this.#diallers.values(), ...this.#inbound];
   }
 
   /** Starts listening and dialling. Rejects with a `ListenError` if the port cannot be bound. */
@@ -273,15 +305,14 @@ export class PeerTransport implements Transport {
     this.#ownAddressListeners.push(listener);
   }
 
-  #party(): HandshakeParty {
-    const { clusterName, secret } = this.#options;
+  #party(): Omit<HandshakeParty, 'secrets'> {
+    const { clusterName } = this.#options;
     const { random, hashes } = this.#system;
     assert(this.#nodeId !== undefined, 'the transport must be started before links are created');
     const nonce = advertiseProtocol(random.bytes(nonceBytes), maxPeerProtocol);
     return {
       nodeId: this.#nodeId,
       clusterName,
-      secret,
       nonce,
       minProtocol: minPeerProtocol,
       hashes,
@@ -298,8 +329,12 @@ export class PeerTransport implements Transport {
       oldest?.end('too many unauthenticated connections');
     const inbound = new InboundLink(this.#inboundDeps);
     const token = (): number => Math.floor(this.#system.clock.monotonicMs());
-    const handshake = new AcceptorHandshake(this.#party(), token);
-    const link = new PeerLink(this.#context, inbound, handshake);
+    const party = this.#party();
+    const link = new PeerLink(
+      this.#context,
+      inbound,
+      (credentials) => new AcceptorHandshake({ ...party, ...credentials }, token),
+    );
     inbound.link = link;
     this.#unauthenticated.add(inbound);
     link.attach(socket);

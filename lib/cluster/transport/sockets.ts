@@ -2,6 +2,7 @@
  * The byte-stream interface under the peer transport. TCP and the simulated network both implement
  * it, so they share the code for handshakes, framing, deadlines and reconnecting.
  */
+
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { PeerAddress } from './transport.ts';
 
@@ -10,8 +11,11 @@ import type { PeerAddress } from './transport.ts';
  * or the network ends the connection. Nothing is called after `destroy`.
  */
 export interface SocketEvents {
-  /** Called when an outbound socket connects. An accepted socket is open from the start. */
+  /** Called when the socket opens. An accepted one starts open, unless it `isNegotiating`. */
   onOpen(): void;
+  onTlsStart?(): void;
+  /** Followed by `onClose`, or by `onOpen` if the socket falls back to plaintext. */
+  onTlsFailure?(reason: string): void;
   /** `bytes` is valid only during this tick. */
   onBytes(bytes: Buffer): void;
   onClose(reason: string): void;
@@ -21,6 +25,10 @@ export interface Socket {
   /** The host of the other end, once the socket is open. */
   readonly remoteHost: string;
   readonly isLoopback: boolean;
+  /** True until the two ends have settled whether to use TLS. */
+  readonly isNegotiating?: boolean;
+  /** A value that only the two ends of this TLS session know. Undefined for plaintext. */
+  readonly channelBinding?: Buffer | undefined;
   /** Number of bytes written but not yet handed to the network. */
   readonly unsentBytes: number;
   /** The caller must not change the bytes afterwards. */

@@ -137,7 +137,16 @@ export interface SentCounts {
   messages: number;
 }
 
+/** Numbers of authenticated links, inbound and outbound. */
+export interface LinkCounts {
+  readonly open: number;
+  readonly plaintext: number;
+  /** Links that are still to be replaced after a change of secrets or certificates. */
+  readonly renewing: number;
+}
+
 export interface Transport {
+  linkCounts(): LinkCounts;
   readonly sent: Readonly<SentCounts>;
   /** The listening port, or 0 before `start`. */
   readonly port: number;

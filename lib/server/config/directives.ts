@@ -406,7 +406,22 @@ export const directives: readonly SupportedDirective[] = [
     name: 'peer-secret',
     default: '',
     ...word,
+    mutable: true,
     summary: 'Shared secret that authenticates peers; without it, only local peers are accepted.',
+  },
+  {
+    name: 'peer-alternate-secret',
+    default: '',
+    ...word,
+    mutable: true,
+    summary: 'A second valid peer secret, for changing peer-secret without downtime.',
+  },
+  {
+    name: 'tls-cluster',
+    default: 'no',
+    ...choice('no', 'optional', 'yes'),
+    mutable: true,
+    summary: 'Mutual TLS between nodes: no, optional (prefer TLS, but allow plaintext) or yes.',
   },
   {
     name: 'seeds',

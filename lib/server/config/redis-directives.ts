@@ -211,9 +211,6 @@ export const ignoredDirectives: readonly Directive[] = [
     supervised: 'no',
     'syslog-facility': 'local0',
     'syslog-ident': 'redis',
-    'tls-client-cert-file': '',
-    'tls-client-key-file': '',
-    'tls-client-key-file-pass': '',
   }),
   ...defineDirectives(words, {
     'oom-score-adj-values': '0 200 800',
@@ -253,7 +250,7 @@ const present: DirectiveValueType = { ...words, parse: (list) => list.join(' ') 
 
 const multiMasterAdvice =
   'every node of a ring accepts writes; join a ring with seeds HOST:PEERPORT';
-const noPeerTls = 'connections between nodes are not encrypted: use a private network';
+const noPeerTls = 'use tls-cluster to encrypt the connections between nodes';
 const settable = { mutable: true } as const;
 
 export const unsupportedDirectives: readonly UnsupportedDirective[] = [
@@ -302,7 +299,6 @@ export const unsupportedDirectives: readonly UnsupportedDirective[] = [
     ...yesNo,
     advice: 'log to standard output, which systemd captures, or set logfile',
   },
-  { name: 'tls-cluster', default: 'no', ...settable, ...yesNo, advice: noPeerTls },
   { name: 'tls-replication', default: 'no', ...settable, ...yesNo, advice: noPeerTls },
   {
     name: 'unixsocketgroup',

@@ -1,4 +1,5 @@
-/** TLS directives for client connections. They are the same as in Redis. */
+/** TLS directives for clients and peers. Their names are the same as in Redis. */
+
 import {
   choice,
   type DirectiveValueType,
@@ -45,16 +46,34 @@ export const tlsHandshakeDirectives: readonly (SupportedDirective & { readonly m
     },
     { name: 'tls-key-file-pass', default: '', ...word, summary: 'Password of the private key.' },
     {
+      name: 'tls-client-cert-file',
+      default: '',
+      ...word,
+      summary: 'Certificate for connections that this node opens; defaults to tls-cert-file.',
+    },
+    {
+      name: 'tls-client-key-file',
+      default: '',
+      ...word,
+      summary: 'Private key of tls-client-cert-file.',
+    },
+    {
+      name: 'tls-client-key-file-pass',
+      default: '',
+      ...word,
+      summary: 'Password of tls-client-key-file.',
+    },
+    {
       name: 'tls-ca-cert-file',
       default: '',
       ...word,
-      summary: 'File of CA certificates used to verify clients.',
+      summary: 'File of CA certificates used to verify clients and peers.',
     },
     {
       name: 'tls-ca-cert-dir',
       default: '',
       ...word,
-      summary: 'Directory of CA certificates used to verify clients.',
+      summary: 'Directory of CA certificates used to verify clients and peers.',
     },
     {
       name: 'tls-auth-clients',

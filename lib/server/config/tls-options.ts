@@ -1,14 +1,22 @@
-/** Builds and validates the options of the client TLS listener from the `tls-*` directives. */
+/** Builds and validates TLS options from the `tls-*` directives. */
 
 import { constants, createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { createSecureContext, DEFAULT_CIPHERS, type SecureVersion } from 'node:tls';
+import {
+  type ConnectionOptions,
+  createSecureContext,
+  DEFAULT_CIPHERS,
+  type SecureContextOptions,
+  type SecureVersion,
+} from 'node:tls';
 import { encodeLossless } from '../../base/lossless-utf8.ts';
 import type { TlsOptions } from '../clients/listeners.ts';
 import { type Config, ConfigError } from './config.ts';
 import { CaDirectory, isCertificate, parseBundle } from './tls-authorities.ts';
 import { tlsHandshakeDirectives } from './tls-directives.ts';
+
+export type TlsSettings = Pick<Config, 'baseDirectory' | 'text'>;
 
 /**
  * Makes CONFIG SET validate changes to the TLS handshake directives, and calls `onChange` after
@@ -30,11 +38,9 @@ export function watchTlsConfig(config: Config, onChange: () => void): void {
 
 /**
  * Reads the certificate, key and CA files. Throws a `ConfigError` if they are missing or invalid.
+ * `requiredBy` is the directive that needs them.
  */
-export function loadTlsOptions(
-  config: Pick<Config, 'baseDirectory' | 'text'>,
-  requiredBy = 'tls-port',
-): TlsOptions {
+export function loadTlsOptions(config: TlsSettings, requiredBy = 'tls-port'): TlsOptions {
   const text = (name: string): string => config.text(name);
   const resolvePath = (path: string): string => resolve(config.baseDirectory, path);
   const read = (name: string): Buffer | undefined => {
@@ -92,6 +98,28 @@ export function loadTlsOptions(
   orConfigError('tls-ciphers or tls-ciphersuites', () => createSecureContext({ ciphers }));
   orConfigError('TLS', () => createSecureContext(options));
   return options;
+}
+
+/**
+ * Returns the options for connections that this node opens. As in Redis, it presents
+ * `tls-client-cert-file` if that is set, and otherwise its server certificate.
+ */
+export function loadOutgoingTlsOptions(config: TlsSettings, requiredBy: string): ConnectionOptions {
+  if (config.text('tls-ca-cert-file') === '' && config.text('tls-ca-cert-dir') === '') {
+    throw new ConfigError(`${requiredBy} requires tls-ca-cert-file or tls-ca-cert-dir`);
+  }
+  const prefix = config.text('tls-client-cert-file') === '' ? 'tls-' : 'tls-client-';
+  const rename = (names: string): string => names.replaceAll(/tls-(?=cert-file|key-file)/g, prefix);
+  const text = (name: string): string => config.text(rename(name));
+  try {
+    const options: SecureContextOptions = loadTlsOptions(
+      { text, baseDirectory: config.baseDirectory },
+      requiredBy,
+    );
+    return { ...options, rejectUnauthorized: true };
+  } catch (error) {
+    throw error instanceof ConfigError ? new ConfigError(rename(error.message)) : error;
+  }
 }
 
 /**

@@ -13,7 +13,6 @@ import {
 } from '../../base/runtime/process-stats.ts';
 import { createRealSystem } from '../../base/runtime/system.ts';
 import { PubSub } from '../../cluster/pubsub/pubsub.ts';
-import { PeerTransport } from '../../cluster/transport/peer-transport.ts';
 import { TcpSockets } from '../../cluster/transport/tcp-sockets.ts';
 import { aclCatalogue } from '../../commands/dispatch/catalogue.ts';
 import { releaseClients, SwitchingDispatch } from '../../commands/dispatch/switching-dispatch.ts';
@@ -32,8 +31,8 @@ import {
 import { loadTlsOptions, watchTlsConfig } from '../config/tls-options.ts';
 import { openAclFile } from '../config/users-file.ts';
 import type { Node } from '../node/node.ts';
-import { peerTransportOptions } from '../node/peer-options.ts';
 import { Monitoring } from './monitoring.ts';
+import { PeerNetwork } from './peer-network.ts';
 import { ScratchNodes } from './scratch-nodes.ts';
 import { SentinelEndpoint } from './sentinel-endpoint.ts';
 import { capCacheBytes, capMaxclients } from './system-limits.ts';
@@ -87,6 +86,7 @@ export async function launch(
   let peerPort = 0;
   const monitoring = new Monitoring({ config, users, log, version });
 
+  const peers = new PeerNetwork(config, system, monitoring);
   const dispatch = new SwitchingDispatch();
   const listenOptions = buildListenOptions(config, monitoring);
   const port = listenOptions.port || listenOptions.tls?.port || 0;
@@ -114,7 +114,7 @@ export async function launch(
     });
   }
   const startNode = async (): Promise<Node> => {
-    const transport = new PeerTransport(new TcpSockets(log), system, peerTransportOptions(config));
+    const transport = peers.createTransport(new TcpSockets(log));
 
     const aof = new ScratchNodes(config, {
       directory,

@@ -2,6 +2,7 @@
  * Reports the state of the process to probes and to Prometheus. It listens before the node starts
  * and closes after the node has stopped, so a slow start or stop is not mistaken for a crash.
  */
+
 import { X509Certificate } from 'node:crypto';
 import { performance } from 'node:perf_hooks';
 import { getHeapStatistics } from 'node:v8';
@@ -69,7 +70,7 @@ export class Monitoring implements Monitored {
   }
 
   /** Records the certificate in use, which may be older than the file on disk. */
-  tlsLoaded({ cert }: TlsOptions): void {
+  tlsLoaded({ cert }: Pick<TlsOptions, 'cert'>): void {
     this.#certificateExpiresAtMs = Date.parse(new X509Certificate(String(cert)).validTo);
   }
 

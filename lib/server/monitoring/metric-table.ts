@@ -260,6 +260,12 @@ export const metricGroups: readonly MetricGroup[] = [
         collect: ({ node }) =>
           node?.members.map(({ state, name, id }) => [Number(state !== 'down'), name, id]),
       },
+      gauge('peer_links', 'Authenticated connections to and from peers.'),
+      gauge('peer_links_plaintext', 'Peer connections without TLS.'),
+      gauge(
+        'peer_links_renewing',
+        'Peer connections that predate a change of secrets or certificates.',
+      ),
       counter('peer_frames_sent', 'Frames sent to peers.'),
       counter('peer_messages_sent', 'Requests, replies and heartbeats sent to peers.'),
       counter('suspicions_refuted', 'Times this node refuted a suspicion that it was down.'),

@@ -5,7 +5,7 @@
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
-import type { Transport } from '../../cluster/transport/transport.ts';
+import type { LinkCounts, Transport } from '../../cluster/transport/transport.ts';
 import type { InfoFields } from '../../commands/core/deps.ts';
 import type { SaveManager } from '../../commands/dump-files/saves.ts';
 import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
@@ -30,7 +30,7 @@ interface DynamoInfoDeps {
   readonly sweeper: Sweeper;
   readonly counts: OperationCounts;
   readonly topology: Topology;
-  readonly transport: Pick<Transport, 'sent'>;
+  readonly transport: Pick<Transport, 'sent' | 'linkCounts'>;
   readonly coordination: Coordination;
   readonly readiness: Readiness;
 }
@@ -39,6 +39,7 @@ export function dynamoInfoFields(deps: DynamoInfoDeps, eventLoopDelayP99Ms: numb
   return [
     ['serving', deps.readiness.isServing ? 1 : 0],
     ...memberFields(deps),
+    ...linkFields(deps.transport.linkCounts()),
     ['peer_frames_sent', deps.transport.sent.frames],
     ['peer_messages_sent', deps.transport.sent.messages],
     ...hintFields(deps),
@@ -171,5 +172,13 @@ export function persistenceInfoFields(
     ['appendfsync', config.text('appendfsync')],
     ['storage_state', storageState({ store, losses })],
     ['storage_batches', store.batches],
+  ];
+}
+
+function linkFields({ open, plaintext, renewing }: LinkCounts): InfoFields {
+  return [
+    ['peer_links', open],
+    ['peer_links_plaintext', plaintext],
+    ['peer_links_renewing', renewing],
   ];
 }

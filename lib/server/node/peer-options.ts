@@ -7,6 +7,7 @@ import type { RingBootstrapOptions } from '../../cluster/membership/ring-bootstr
 import { parseAddresses } from '../../cluster/membership/seeds.ts';
 import { maxClusterNameBytes } from '../../cluster/transport/handshake.ts';
 import { maxDialDelayMs } from '../../cluster/transport/limits.ts';
+import type { PeerSecurity } from '../../cluster/transport/peer-security.ts';
 import type { PeerTransportOptions } from '../../cluster/transport/peer-transport.ts';
 import type { PeerAddress } from '../../cluster/transport/transport.ts';
 import { type Config, ConfigError } from '../config/config.ts';
@@ -30,11 +31,19 @@ export function peerTransportOptions(config: Config): PeerTransportOptions {
   const longest = config.number('proto-max-bulk-len') * maxValuesPerFrame;
   return {
     clusterName,
-    secret: config.text('peer-secret'),
+    ...peerSecurityOf(config),
     binds: binds.split(' '),
     port: peerPortOf(config),
     maxFrameBytes: Math.min(longest + frameOverheadBytes, maxU32),
     silenceMs: config.number('peer-silence-ms'),
+  };
+}
+
+export function peerSecurityOf(config: Pick<Config, 'text'>): PeerSecurity {
+  return {
+    secret: config.text('peer-secret'),
+    alternateSecret: config.text('peer-alternate-secret'),
+    requiresTls: config.text('tls-cluster') === 'yes',
   };
 }
 
@@ -60,7 +69,8 @@ export function ringBootstrapOptions(
     salvage: config.flag('salvage'),
     // Without a peer secret there can be no members on other machines, so there is no need to wait
     // for one to connect.
-    listenMs: config.text('peer-secret') === '' ? 0 : maxDialDelayMs,
+    listenMs:
+      config.text('peer-secret') || config.text('peer-alternate-secret') ? maxDialDelayMs : 0,
     info: {
       name: config.text('node-name'),
       host: config.text('announce-host') || hostOf(config),

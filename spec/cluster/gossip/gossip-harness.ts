@@ -222,6 +222,7 @@ export class GossipNode implements Transport {
   readonly harness: GossipHarness;
   readonly index: number;
   readonly id: PeerId;
+  readonly linkCounts: Transport['linkCounts'] = () => ({ open: 0, plaintext: 0, renewing: 0 });
   readonly sent = { frames: 0, messages: 0 };
   readonly port = 16_379;
   gossip: Gossip | undefined;

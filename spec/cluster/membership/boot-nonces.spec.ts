@@ -42,6 +42,7 @@ class Pair {
       isConnected: (peer) => this.joined && peer === other,
       sendHeartbeat: () => undefined,
       redial: () => undefined,
+      linkCounts: () => ({ open: 0, plaintext: 0, renewing: 0 }),
       sent: { frames: 0, messages: 0 },
       onOutdated: () => undefined,
       receiveCount: () => 0,

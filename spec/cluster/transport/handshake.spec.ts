@@ -22,7 +22,7 @@ function party(nodeId: Buffer, overrides: Partial<HandshakeParty> = {}): Handsha
   return {
     nodeId,
     clusterName: 'redynamo',
-    secret: 'secret',
+    secrets: ['secret'],
     nonce,
     minProtocol: 1,
     hashes,
@@ -124,8 +124,46 @@ describe('peer handshake', () => {
     }
   });
 
+  it('succeeds if the sides have any secret in common, and only then', () => {
+    const sets = [['a'], ['b'], ['a', 'b'], ['c', 'b'], ['', 'c'], ['']];
+    const nonce = advertiseProtocol(Buffer.alloc(16), 3);
+    for (const ours of sets) {
+      for (const theirs of sets) {
+        const { accepted } = runHandshake(
+          dialler({ secrets: ours, nonce }),
+          acceptor({ secrets: theirs, nonce }),
+        );
+        expect(accepted?.kind).to.equal(
+          ours.some((one) => theirs.includes(one)) ? 'done' : 'refused',
+        );
+      }
+    }
+  });
+
+  it('offers only the preferred secret to a dialler of protocol 2', () => {
+    const hello = dialler({ nonce: advertiseProtocol(Buffer.alloc(16), 2) }).opening();
+    const nonce = advertiseProtocol(Buffer.alloc(16), 3);
+    const challenge = (...secrets: string[]) => acceptor({ secrets, nonce }).receive(hello).send;
+    expect(challenge('a', 'b')).to.deep.equal(challenge('a'));
+  });
+
+  it('rejects a proof from a different TLS session', () => {
+    const { dialled } = runHandshake(
+      dialler({ channelBinding: Buffer.from('a') }),
+      acceptor({ channelBinding: Buffer.from('b') }),
+    );
+    expect(refusal(dialled)).to.deep.equal({ by: 'us', refusal: 'secret' });
+  });
+
+  it('recognizes a TLS handshake on a plaintext link', () => {
+    expect(acceptor().receive(Buffer.from([0x16, 3, 1]))).to.include({ refusal: 'encrypted' });
+  });
+
   it('succeeds when neither side has a secret', () => {
-    const { dialled, accepted } = runHandshake(dialler({ secret: '' }), acceptor({ secret: '' }));
+    const { dialled, accepted } = runHandshake(
+      dialler({ secrets: [''] }),
+      acceptor({ secrets: [''] }),
+    );
     expect([dialled.kind, accepted.kind]).to.deep.equal(['done', 'done']);
   });
 
@@ -136,8 +174,8 @@ describe('peer handshake', () => {
       ['one', ''],
     ] as const) {
       const { dialled, accepted } = runHandshake(
-        dialler({ secret: ours }),
-        acceptor({ secret: theirs }),
+        dialler({ secrets: [ours] }),
+        acceptor({ secrets: [theirs] }),
       );
       expect(refusal(dialled)).to.deep.equal({ by: 'us', refusal: 'secret' });
       expect(refusal(accepted)).to.deep.equal({ by: 'peer', refusal: 'secret' });
@@ -164,7 +202,7 @@ describe('peer handshake', () => {
   });
 
   it('rejects other protocols at the first wrong byte without replying', () => {
-    for (const text of ['G', 'PING\r\n', '*1\r\n$4\r\nPING\r\n', '\x16\x03\x01', 'RDYM']) {
+    for (const text of ['G', 'PING\r\n', '*1\r\n$4\r\nPING\r\n', 'RDYM']) {
       for (const side of [dialler(), acceptor()]) {
         const { step, sent } = feed(side, Buffer.from(text, 'latin1'));
         expect(refusal(step)).to.deep.equal({ by: 'us', refusal: 'stranger' });

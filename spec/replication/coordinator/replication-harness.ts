@@ -402,6 +402,7 @@ function createTransport(harness: ReplicationHarness, node: ReplicationTestNode)
     isConnected: (peer) => !isUnreachable(peer),
     sendHeartbeat: () => undefined,
     redial: () => undefined,
+    linkCounts: () => ({ open: 0, plaintext: 0, renewing: 0 }),
     sent: { frames: 0, messages: 0 },
     onOutdated: () => undefined,
     receiveCount: () => 0,
