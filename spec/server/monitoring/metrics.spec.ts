@@ -1,4 +1,4 @@
-/** `/metrics` of a running server, and the example alerts that are based on it. */
+/** `/metrics` of a running server, and the example alerts and dashboard that are based on it. */
 import { X509Certificate } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,6 +18,7 @@ import {
 import { httpGet, scrape } from './http-client.ts';
 
 const rulesFile = join(root, 'conf/alerts.yml');
+const dashboard = readFileSync(join(root, 'conf/grafana-dashboard.json'), 'utf8');
 const certificate = (name: string): string => join(root, 'spec/support/certificates', name);
 /** `name type` of each metric that earlier releases exported. */
 const released = readFileSync(join(root, 'spec/server/monitoring/released-metrics.txt'), 'utf8')
@@ -67,6 +68,13 @@ function ruleTest(series: Record<string, string>, alerts: readonly string[]): ob
       },
     ],
   };
+}
+
+async function runRuleTests(tests: readonly object[]): Promise<void> {
+  const file = join(createTempDirectory(), 'tests.yml');
+  writeFileSync(file, JSON.stringify({ rule_files: [rulesFile], tests }));
+  const { code, stdout, stderr } = await run('promtool', ['test', 'rules', file]);
+  expect(code, stdout + stderr).to.equal(0);
 }
 
 describe('Prometheus metrics', () => {
@@ -158,9 +166,9 @@ describe('Prometheus metrics', () => {
     expect(await scrape(http)).to.include({ tls_certificate_expiry_timestamp_seconds: expiry });
   });
 
-  it('exports every metric that the example alerts use', async () => {
+  it('exports every metric that the example alerts and the dashboard use', async () => {
     const { text } = await httpGet(http, '/metrics');
-    const used = readFileSync(rulesFile, 'utf8').match(/redynamo_\w+/g);
+    const used = (readFileSync(rulesFile, 'utf8') + dashboard).match(/redynamo_\w+/g);
     expect(used?.filter((name) => !new RegExp(`^${name}[ {]`, 'm').test(text))).to.deep.equal([]);
   });
 
@@ -192,10 +200,31 @@ describe('Prometheus metrics', () => {
           ruleTest({ ...healthy, ...series }, [alert]),
         ),
       ];
-      const file = join(createTempDirectory(), 'tests.yml');
-      writeFileSync(file, JSON.stringify({ rule_files: [rulesFile], tests }));
-      const { code, stdout, stderr } = await run('promtool', ['test', 'rules', file]);
-      expect(code, stdout + stderr).to.equal(0);
+      await runRuleTests(tests);
+    });
+
+    it('returns data for every query of the dashboard', async () => {
+      const series = Object.entries(await scrape(http)).map(([name, value]) => [
+        name.replace(/(?:\{(.*)\})?$/, '{job="ring",instance="n1",$1}'),
+        `${value}x30`,
+      ]);
+      const { panels }: { panels: { targets?: { expr: string }[] }[] } = JSON.parse(
+        dashboard
+          .replaceAll('$job', 'ring')
+          .replaceAll('$instance', 'n1')
+          .replaceAll('$__rate_interval', '5m'),
+      );
+      const queries = panels
+        .flatMap(({ targets = [] }) => targets)
+        .map(({ expr }) => ({
+          expr: `group(${expr})`,
+          eval_time: '25m',
+          exp_samples: [{ labels: '{}', value: 1 }],
+        }));
+      expect(queries).not.to.have.length(0);
+      await runRuleTests([
+        { ...ruleTest(Object.fromEntries(series), []), promql_expr_test: queries },
+      ]);
     });
   });
 });
