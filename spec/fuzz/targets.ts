@@ -3,6 +3,7 @@
  * (`storage/engine/table-check.spec.ts`).
  */
 
+import { activityTargets } from './activity-targets.ts';
 import { clientTargets } from './client-targets.ts';
 import { diskTargets } from './disk-targets.ts';
 import { memberTargets } from './member-targets.ts';
@@ -14,6 +15,7 @@ import type { FuzzTarget } from './target.ts';
 export const targets: readonly FuzzTarget[] = [
   ...clientTargets,
   ...peerTargets,
+  ...activityTargets,
   ...pipelineTargets,
   ...streamElementTargets,
   ...memberTargets,

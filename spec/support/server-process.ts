@@ -295,6 +295,7 @@ const probes: { readonly [tool: string]: readonly [string, ...string[]] } = {
   ip: ['ip', '-V'],
   openssl: ['openssl', 'version'],
   promtool: ['promtool', '--version'],
+  chromium: ['chromium', '--version'],
   prlimit: ['prlimit', '--version'],
   'mkfs.ext4': ['mkfs.ext4', '-V'],
 };

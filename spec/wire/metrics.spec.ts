@@ -1,7 +1,7 @@
 /** Tests the HTTP endpoints used by monitoring systems and load balancers. */
 import { expect } from 'chai';
-import { Redis } from 'ioredis';
 import { reservePorts } from '../support/ports.ts';
+import { RawClient } from '../support/raw-client.ts';
 import { ServerProcess } from '../support/server-process.ts';
 
 describe('the metrics port', () => {
@@ -19,11 +19,11 @@ describe('the metrics port', () => {
   }
 
   it('exports INFO fields, error counts and per-command latency histograms', async () => {
-    const client = new Redis(server.port);
-    await client.set('k', 'v');
-    for (let count = 0; count < 3; count += 1) await client.get('k');
-    await client.call('GETSET', 'k').catch(() => {});
-    client.disconnect();
+    const client = await RawClient.connect(server.port);
+    await client.command('SET', 'k', 'v');
+    for (let count = 0; count < 3; count += 1) await client.command('GET', 'k');
+    await client.command('GETSET', 'k');
+    await client.close();
     const { status, text } = await get('/metrics');
     expect(status).to.equal(200);
     expect(text).to.match(/^redynamo_serving 1$/m);
@@ -40,6 +40,6 @@ describe('the metrics port', () => {
 
   it('reports the serving state on /health and returns 404 for unknown paths', async () => {
     expect(await get('/health')).to.deep.equal({ status: 200, text: 'serving\n' });
-    expect((await get('/')).status).to.equal(404);
+    expect((await get('/unknown')).status).to.equal(404);
   });
 });

@@ -5,6 +5,7 @@
 import { cpSync, unlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { reservePorts } from '../support/ports.ts';
 import { root } from '../support/root.ts';
 import { createTempDirectory, run } from '../support/server-process.ts';
 
@@ -92,6 +93,20 @@ describe('the npm package', () => {
       writeFileSync(join(folder, `${name}.cjs`), text);
       await runOrFail('node', `${name}.cjs`);
     }
+  });
+
+  it('serves the web console when it is imported and when it is required', async () => {
+    const port = await reservePorts(1);
+    const script = `(async () => {
+      for (const { start } of [await import('redynamo'), require('redynamo')]) {
+        const node = await start({ port: 0, bind: '127.0.0.1', dir: 'data', 'metrics-port': ${port} });
+        const options = { headers: { connection: 'close' } };
+        const response = await fetch('http://127.0.0.1:${port}/console/main.js', options);
+        console.log((await response.text()).includes('uplot'));
+        await node.stop();
+      }
+    })();`;
+    expect((await runOrFail('node', '-e', script)).match(/^true$/gm)).to.have.length(2);
   });
 
   it('can be bundled into an application with esbuild', async () => {

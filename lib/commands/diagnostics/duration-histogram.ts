@@ -5,6 +5,11 @@ const stepCount = 2 ** stepBits;
 /** The last bucket also counts everything that took longer than this. */
 const lastBucketUs = 2 ** (bucketCount - 1);
 
+function upperBoundUs(at: number): number {
+  const [bucket, step] = [at >> stepBits, at % stepCount];
+  return bucket <= stepBits ? step + 1 : (stepCount + step + 1) * 2 ** (bucket - 1 - stepBits);
+}
+
 /** A histogram of durations. The upper bounds of the buckets are powers of two, in microseconds. */
 export class DurationHistogram {
   /** Allocated on the first sample, because most commands are never called. */
@@ -56,9 +61,16 @@ export class DurationHistogram {
       sum += count;
       return sum > 0 && sum * 100 >= total * percent;
     });
-    if (at === undefined) return 0;
-    const [bucket, step] = [at >> stepBits, at % stepCount];
-    return bucket <= stepBits ? step + 1 : (stepCount + step + 1) * 2 ** (bucket - 1 - stepBits);
+    return at === undefined ? 0 : upperBoundUs(at);
+  }
+
+  /** Adds the count of each non-empty step to `totals`, under its upper bound in microseconds. */
+  addStepsTo(totals: Map<number, number>): void {
+    this.#counts?.forEach((count, at) => {
+      if (count === 0) return;
+      const us = upperBoundUs(at);
+      totals.set(us, (totals.get(us) ?? 0) + count);
+    });
   }
 
   get count(): number {

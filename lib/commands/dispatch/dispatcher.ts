@@ -32,7 +32,7 @@ import { type CommandEntry, CommandIndex } from '../core/command.ts';
 import type { CommandDeps } from '../core/deps.ts';
 import type { Dispatch } from '../core/dispatch.ts';
 import { Diagnostics } from '../diagnostics/diagnostics.ts';
-import { Statistics } from '../diagnostics/statistics.ts';
+import { type CommandCounters, Statistics } from '../diagnostics/statistics.ts';
 import { commandPolicy } from '../keyspace/sloppy-commands.ts';
 import type { CommandMetadata } from '../metadata/command-metadata.ts';
 import { largeRequestArguments, type PipelineOverlap } from '../metadata/command-metadata.ts';
@@ -188,6 +188,10 @@ export class Dispatcher implements Dispatch {
       traits,
       deadlineMs,
     );
+  }
+
+  get commandCounters(): readonly CommandCounters[] {
+    return this.#commands.all.map(({ counters }) => counters);
   }
 
   /** Collects the values for the metrics endpoint. */

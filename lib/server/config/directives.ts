@@ -65,7 +65,8 @@ export const directives: readonly SupportedDirective[] = [
     name: 'metrics-port',
     default: '0',
     ...integer(0, 65535),
-    summary: 'HTTP port for /metrics and the probes /livez, /readyz and /health; 0 means none.',
+    summary:
+      'HTTP port for the web console, /metrics and the probes /livez, /readyz and /health; 0 means none.',
   },
   ...sentinelDirectives,
   {

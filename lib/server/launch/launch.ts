@@ -84,7 +84,7 @@ export async function launch(
   const processInfo = createProcessSampler();
   let node: Node | undefined;
   let peerPort = 0;
-  const monitoring = new Monitoring({ config, users, log, version });
+  const monitoring = new Monitoring({ config, users, system, version });
 
   const peers = new PeerNetwork(config, system, monitoring);
   const dispatch = new SwitchingDispatch();

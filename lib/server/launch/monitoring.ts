@@ -6,11 +6,12 @@
 import { X509Certificate } from 'node:crypto';
 import { performance } from 'node:perf_hooks';
 import { getHeapStatistics } from 'node:v8';
-import type { Log } from '../../base/runtime/interfaces.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
 import type { UserRegistry } from '../../commands/session/users.ts';
 import { isDeniedByProtectedMode } from '../clients/admission.ts';
 import type { TlsOptions } from '../clients/listeners.ts';
 import type { Config } from '../config/config.ts';
+import type { WebConsole } from '../console/web-console.ts';
 import type { HttpListener } from '../monitoring/http-server.ts';
 import type { Monitored } from '../monitoring/routes.ts';
 import type { Phase, Snapshot } from '../monitoring/snapshot.ts';
@@ -19,7 +20,7 @@ import type { Node } from '../node/node.ts';
 interface Dependencies {
   readonly config: Config;
   readonly users: UserRegistry;
-  readonly log: Log;
+  readonly system: System;
   readonly version: string;
 }
 
@@ -28,6 +29,7 @@ export class Monitoring implements Monitored {
   readonly #listeners: HttpListener[] = [];
   #phase: Phase = 'starting';
   #node: Node | undefined;
+  #console: WebConsole | undefined;
   #certificateExpiresAtMs: number | undefined;
 
   constructor(dependencies: Dependencies) {
@@ -36,12 +38,15 @@ export class Monitoring implements Monitored {
 
   /** Rejects with a ListenError if `metrics-port` is unavailable. */
   async listen(healthSocket: string | undefined): Promise<void> {
-    const { config, log } = this.#dependencies;
+    const { config, system } = this.#dependencies;
+    const { log } = system;
     const port = config.number('metrics-port');
     if (port === 0 && !healthSocket) return;
     // Loaded on demand, because node:http and prom-client add to the startup time.
     const { serveOnPort, serveOnSocket } = await import('../monitoring/http-server.ts');
     if (port > 0) {
+      const { WebConsole } = await import('../console/web-console.ts');
+      this.#console = new WebConsole(this.#dependencies);
       this.#listeners.push(...(await serveOnPort(config.text('bind').split(' '), port, this, log)));
     }
     if (!healthSocket) return;
@@ -62,11 +67,16 @@ export class Monitoring implements Monitored {
     if (this.#phase === 'stopping') return;
     this.#phase = node === undefined ? 'starting' : 'running';
     this.#node = node;
+    this.#console?.setNode(node);
   }
 
   stopping(): void {
+    this.setNode(undefined);
     this.#phase = 'stopping';
-    this.#node = undefined;
+  }
+
+  get consoleRoutes(): Monitored['consoleRoutes'] {
+    return this.#console?.routes;
   }
 
   /** Records the certificate in use, which may be older than the file on disk. */

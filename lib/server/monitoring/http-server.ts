@@ -55,9 +55,11 @@ async function listen(
   monitored: Monitored,
   log: Log,
 ): Promise<HttpListener> {
-  const server = createServer(({ method = '', url = '', socket }, response) => {
+  const server = createServer(({ method = '', url = '', headers, socket }, response) => {
     const isLocal = address.path !== undefined || isLoopback(socket.remoteAddress ?? '');
-    respond({ method, url, isLocal }, monitored).then(
+    const { host = '', authorization } = headers;
+    const client = address.path ?? `${socket.remoteAddress}:${socket.remotePort}`;
+    respond({ method, url, isLocal, address: client, host, authorization }, monitored).then(
       (result) => send(response, result),
       (error: unknown) => {
         log.warning('monitoring request failed', { reason: String(error) });

@@ -7,6 +7,8 @@ import { renderMetrics } from './exposition.ts';
 import type { Snapshot } from './snapshot.ts';
 
 export interface Monitored {
+  /** The routes of the web console, by path. Undefined unless `metrics-port` is set. */
+  readonly consoleRoutes: ReadonlyMap<string, Route> | undefined;
   /** Returns why the node is not ready for clients, or undefined if it is ready. */
   notReadyReason(): string | undefined;
   /** True if protected mode refuses clients from other machines. */
@@ -18,6 +20,11 @@ export interface HttpRequest {
   readonly method: string;
   readonly url: string;
   readonly isLocal: boolean;
+  /** The client's address and port. */
+  readonly address: string;
+  /** The Host header. */
+  readonly host: string;
+  readonly authorization: string | undefined;
 }
 
 export interface HttpResponse {
@@ -26,10 +33,10 @@ export interface HttpResponse {
   readonly text: string;
 }
 
-interface Route {
+export interface Route {
   /** Served to other machines even in protected mode. */
   readonly isPublic?: true;
-  respond(monitored: Monitored): HttpResponse | Promise<HttpResponse>;
+  respond(monitored: Monitored, request: HttpRequest): HttpResponse | Promise<HttpResponse>;
 }
 
 const routes = new Map<string, Route>([
@@ -42,7 +49,7 @@ const routes = new Map<string, Route>([
 
 export async function respond(request: HttpRequest, monitored: Monitored): Promise<HttpResponse> {
   const [path = ''] = request.url.split('?');
-  const route = routes.get(path.replace(/\/$/, ''));
+  const route = routes.get(path.replace(/\/$/, '')) ?? monitored.consoleRoutes?.get(path);
   if (!route?.isPublic && !request.isLocal && monitored.isProtected()) {
     return { status: 403, text: protectedModeMessage };
   }
@@ -50,9 +57,10 @@ export async function respond(request: HttpRequest, monitored: Monitored): Promi
     return { status: 405, headers: { allow: 'GET, HEAD' }, text: 'method not allowed' };
   }
   if (route === undefined) {
-    return { status: 404, text: `not found; available paths: ${[...routes.keys()].join(', ')}` };
+    const paths = [...(monitored.consoleRoutes ? ['/'] : []), ...routes.keys()];
+    return { status: 404, text: `not found; available paths: ${paths.join(', ')}` };
   }
-  return route.respond(monitored);
+  return route.respond(monitored, request);
 }
 
 function readiness(monitored: Monitored): HttpResponse {

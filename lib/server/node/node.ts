@@ -23,6 +23,7 @@ import { RingClock } from '../../cluster/membership/ring-clock.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import type { PubSub } from '../../cluster/pubsub/pubsub.ts';
 import type { MasterElection } from '../../cluster/sentinel/master-election.ts';
+import type { RingReport } from '../../cluster/status/ring-report.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
 import type { Command } from '../../commands/core/command.ts';
 import type { CommandDeps, ProcessView } from '../../commands/core/deps.ts';
@@ -59,6 +60,7 @@ import { KeyBloomFilter } from '../../storage/replica/rows/key-filter.ts';
 import { SlotCounts } from '../../storage/replica/rows/slot-counts.ts';
 import { KeyScanner } from '../../storage/replica/scanner.ts';
 import { Sweeper } from '../../storage/replica/sweeper.ts';
+import { createRingActivity, type RingActivity } from '../activity/ring-activity.ts';
 import type { Config } from '../config/config.ts';
 import type { NodeSnapshot } from '../monitoring/snapshot.ts';
 import { createDispatcher } from './command-wiring.ts';
@@ -136,6 +138,8 @@ export interface Node {
   readonly election: MasterElection | undefined;
   /** Collects the node's state for `/metrics`. */
   measure(): Promise<NodeSnapshot>;
+  report(): Promise<RingReport>;
+  readonly activity: RingActivity;
   /** Returns why the node is not ready for clients, or undefined if it is ready. */
   notReadyReason(): string | undefined;
   /** Resolves when the background verification of the storage has finished. */
@@ -224,6 +228,7 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
   const components = { ...localComponents, coordination, readiness, election, reporter };
   const dispatch = createDispatcher(components, deps, saves);
   assignClientIdRange(deps.clients, topology);
+  const activity = createRingActivity(components, dispatch);
   try {
     await start(components, dispatch, report);
   } catch (error) {
@@ -236,6 +241,8 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
     commandDeps: dispatch.backgroundContext('sentinel').deps,
     election,
     measure: createMetricsCollector(components, dispatch),
+    report: () => reporter.report(),
+    activity,
     notReadyReason: () => readiness.notReadyReason,
     verified: store.verified,
     stop: () => stop(components, treeFiles),

@@ -1,12 +1,12 @@
 /** Helpers for tests that read `metrics-port`. */
 import { once } from 'node:events';
-import { request } from 'node:http';
+import { type RequestOptions, request } from 'node:http';
 import { expect } from 'chai';
 
 export async function httpGet(
   port: number,
   path: string,
-  options: { localAddress?: string; method?: string } = {},
+  options: RequestOptions = {},
 ): Promise<{ status: number; text: string }> {
   const sent = request({ host: '127.0.0.1', port, path, agent: false, ...options }).end();
   const [response] = await once(sent, 'response');

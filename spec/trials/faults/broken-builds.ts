@@ -98,6 +98,7 @@ export async function createBrokenBuild(name: string): Promise<BrokenBuild> {
   // The script copies the type declarations, which these builds do not need.
   mkdirSync(join(directory, 'dist'), { recursive: true });
   writeFileSync(join(directory, 'dist', 'index.d.ts'), '');
+  execFileSync('node', ['scripts/bundle-console.mjs'], { cwd: directory, stdio: 'inherit' });
   execFileSync('npx', ['--no', '--', 'sh', bundle], { cwd: directory, stdio: 'inherit' });
   return { entry: join(directory, 'dist', 'main.js'), remove };
 }

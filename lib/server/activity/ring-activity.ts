@@ -1,0 +1,92 @@
+/** Collects the traffic and the slow logs of all members, and reports this node's to them. */
+
+import { emptyBytes } from '../../base/bytes.ts';
+import { peerErrorTexts } from '../../base/error-codes.ts';
+import { RedisError } from '../../base/errors.ts';
+import { andThen } from '../../base/maybe-promise.ts';
+import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import type { Topology } from '../../cluster/membership/topology.ts';
+import { isTransientError, type Transport } from '../../cluster/transport/transport.ts';
+import type { MemberView, Ring } from '../../commands/core/deps.ts';
+import type { Dispatcher } from '../../commands/dispatch/dispatcher.ts';
+import {
+  decodeSlowRequests,
+  decodeTraffic,
+  encodeSlowRequests,
+  encodeTraffic,
+  type SlowRequest,
+  type TrafficTotals,
+} from './activity-messages.ts';
+import { localTraffic, summarizeSlowLog } from './local-activity.ts';
+import { activityKinds } from './peer-kinds.ts';
+
+/** By member ID. The value is undefined if the member did not reply or runs an older release. */
+export type MemberReplies<T> = ReadonlyMap<string, T | undefined>;
+
+export interface RingActivity {
+  traffic(): Promise<MemberReplies<TrafficTotals>>;
+  slowRequests(): Promise<MemberReplies<readonly SlowRequest[]>>;
+}
+
+interface RingActivityDeps {
+  readonly transport: Transport;
+  readonly topology: Topology;
+  readonly coordination: {
+    readonly members: Pick<RingView, 'supports' | 'numberOf'>;
+    ring(): Ring;
+  };
+}
+
+const timeoutMs = 1000;
+
+export function createRingActivity(deps: RingActivityDeps, dispatcher: Dispatcher): RingActivity {
+  return {
+    traffic: registerQuery(deps, {
+      kind: activityKinds.traffic,
+      readLocal: () => localTraffic(dispatcher),
+      encode: encodeTraffic,
+      decode: decodeTraffic,
+    }),
+    slowRequests: registerQuery(deps, {
+      kind: activityKinds.slowLog,
+      readLocal: () => summarizeSlowLog(dispatcher.diagnostics.slowLog.entries),
+      encode: encodeSlowRequests,
+      decode: decodeSlowRequests,
+    }),
+  };
+}
+
+interface Query<T> {
+  readonly kind: number;
+  readLocal(): T;
+  encode(value: T): Buffer;
+  decode(body: Buffer): T;
+}
+
+/** Answers the query for other members, and returns a function that sends it to all of them. */
+function registerQuery<T>(
+  { transport, topology, coordination }: RingActivityDeps,
+  { kind, readLocal, encode, decode }: Query<T>,
+): () => Promise<MemberReplies<T>> {
+  transport.handle(kind, ({ from }) => {
+    if (!topology.isKnown(from)) throw new RedisError(peerErrorTexts.notMember);
+    return encode(readLocal());
+  });
+  const ask = async ({ id, state }: MemberView): Promise<T | undefined> => {
+    if (id === topology.selfId) return readLocal();
+    const { members } = coordination;
+    const isSupported = members.supports(members.numberOf(id) ?? -1, 'operator-tools');
+    if (state === 'down' || !isSupported) return undefined;
+    try {
+      return await andThen(transport.call(id, kind, emptyBytes, timeoutMs), decode);
+    } catch (error) {
+      if (!isTransientError(error)) throw error;
+      return undefined;
+    }
+  };
+  return async () => {
+    const { members } = coordination.ring();
+    const replies = await Promise.all(members.map(ask));
+    return new Map(members.map(({ id }, index) => [id, replies[index]]));
+  };
+}
