@@ -6,6 +6,7 @@ import { createServer, type Server } from 'node:net';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { Redis } from 'ioredis';
+import { httpGet } from '../server/monitoring/http-client.ts';
 import { reservePorts } from '../support/ports.ts';
 import { until } from '../support/ring-process.ts';
 import { root } from '../support/root.ts';
@@ -64,6 +65,8 @@ describe('npm run cluster', () => {
     const pids = pidsIn(cluster.stdout);
     expect(pids).to.have.lengthOf(3);
     expect(pids.every(isAlive)).to.equal(true);
+    const consolePort = Number(/console http:\/\/127\.0\.0\.1:(\d+)\//.exec(cluster.stdout)?.[1]);
+    expect((await httpGet(consolePort, '/', { auth: 'default:a b' })).text).to.include('<title>');
     const clients = [0, 1, 2].map(connect);
     for (const client of clients)
       expect(await client.info('dynamo')).to.include('members_up:3\r\n');

@@ -73,9 +73,10 @@ class Cluster {
 }
 
 function readyText({ nodes, seeds, dir }: ClusterPlan, started: readonly NodeProcess[]): string {
-  const rows = nodes.map(({ name, port, peerPort }, index) => {
+  const rows = nodes.map(({ name, port, peerPort, metricsPort }, index) => {
     const pid = `pid ${started[index]?.pid ?? 0}`.padEnd(12);
-    return `  ${name.padEnd(4)}${pid}redis-cli -p ${port}   peers ${host}:${peerPort}`;
+    const url = metricsPort === 0 ? '' : `   console http://${host}:${metricsPort}/`;
+    return `  ${name.padEnd(4)}${pid}redis-cli -p ${port}   peers ${host}:${peerPort}${url}`;
   });
   return [
     `ready: ring of ${nodes.length}, all nodes are up and accept commands, data in ${dir}`,
@@ -101,16 +102,27 @@ function listNodeDirectories(dir: string): string[] {
   return existsSync(dir) ? readdirSync(dir).filter((name) => /^n\d+$/.test(name)) : [];
 }
 
+/** Moves the default console ports if they are in use. Any other port in use is an error. */
+async function planOnFreePorts(
+  args: readonly string[],
+  busyPorts: readonly number[] = [],
+): Promise<ClusterPlan | undefined> {
+  const plan = planCluster(args, busyPorts, process.env);
+  if (plan === undefined) return undefined;
+  const error = validateNodeDirectories(plan, listNodeDirectories(plan.dir));
+  if (error !== undefined) throw new ConfigError(error);
+  for (const port of plan.nodes.flatMap((node) => [node.port, node.peerPort, node.metricsPort])) {
+    if (busyPorts.includes(port)) throw new ConfigError(`${host}:${port}: the port is in use`);
+    if (!(await isPortFree(port))) return planOnFreePorts(args, [...busyPorts, port]);
+  }
+  return plan;
+}
+
 async function run(): Promise<void> {
-  const plan = planCluster(takeArguments());
+  const plan = await planOnFreePorts(takeArguments());
   if (plan === undefined) {
     process.stdout.write(usage);
     return;
-  }
-  const error = validateNodeDirectories(plan, listNodeDirectories(plan.dir));
-  if (error !== undefined) throw new ConfigError(error);
-  for (const port of plan.nodes.flatMap((node) => [node.port, node.peerPort])) {
-    if (!(await isPortFree(port))) throw new ConfigError(`${host}:${port}: the port is in use`);
   }
   const cluster = new Cluster(plan);
   listenForSignals();

@@ -1,17 +1,21 @@
 /**
- * Turns the arguments of `npm run cluster` into a command line for each node, without any I/O.
+ * Turns the arguments of `npm run cluster` into a command line for each node.
  * Per-node settings (name, ports, directory, seeds) are assigned here and cannot be overridden. All
  * other directives are passed to every node, and are validated here so that a mistake is reported
  * once instead of once per node.
  */
 import { splitAscii } from '../../base/ascii.ts';
 import { parseCommandLine } from '../config/command-line.ts';
-import { Config, ConfigError } from '../config/config.ts';
+import { ConfReader } from '../config/conf-reader.ts';
+import { Config, ConfigError, findValueFileDirective } from '../config/config.ts';
+import { directiveVariables, type Environment } from '../config/environment.ts';
 
 export interface NodePlan {
   readonly name: string;
   readonly port: number;
   readonly peerPort: number;
+  /** The port of the web console, or 0 if it is turned off. */
+  readonly metricsPort: number;
   /** The node's data directory, inside the cluster directory. */
   readonly dir: string;
   /** The complete command-line arguments for the node. */
@@ -31,6 +35,10 @@ export const host = '127.0.0.1';
 
 const defaultFirstPort = 7001;
 const peerPortOffset = 10_000;
+const metricsPortOffset = 20_000;
+/** From here on, an outgoing connection could take a free port before its node has started. */
+const minEphemeralPort = 32_768;
+const maxPort = 65_535;
 /** Maximum number of nodes in a local ring. */
 const maxNodes = 50;
 
@@ -55,42 +63,85 @@ const reservedDirectives: ReadonlySet<string> = new Set([
   'unixsocket',
 ]);
 
+/** Optional listeners. The first node gets the given port, and the others the following ones. */
+const numberedPorts = /^(metrics|sentinel(-replica)?(-tls)?)-port$/;
+
 export const usage = `
 Usage: npm run cluster -- NODES [--port 7001] [--dir ./data] [--directive value ...]
 
-A ring of NODES nodes on this machine: clients on ports 7001.., peers on 17001.., data in
-./data/n1.. Other directives are passed to every node. Ctrl-C stops the ring.
+A ring of NODES nodes on this machine: clients on ports 7001.., peers on 17001.., web consoles
+on 27001.., data in ./data/n1.. Other directives are passed to every node; --metrics-port and the
+Sentinel ports count up from the given port. Ctrl-C stops the ring.
 `;
 
-/** Returns undefined if `--help` was passed. Throws a `ConfigError` for invalid arguments. */
-export function planCluster(args: readonly string[]): ClusterPlan | undefined {
+/**
+ * Returns undefined if `--help` was passed. Throws a `ConfigError` for invalid arguments. The
+ * default console ports avoid `busyPorts`. The nodes inherit `environment`.
+ */
+export function planCluster(
+  args: readonly string[],
+  busyPorts: readonly number[] = [],
+  environment: Environment = {},
+): ClusterPlan | undefined {
   const line = parseCommandLine(args);
   if (line.help) return undefined;
   const count = parseNodeCount(line.file);
   const settings = new Config();
   const shared: string[] = [];
+  const firstPorts = new Map<string, number>();
+  const reader = new ConfReader();
+  reader.environment(environment);
+  for (const { directive, value } of directiveVariables(environment)) {
+    if (numberedPorts.test(directive)) firstPorts.set(directive, Number(value));
+  }
   for (const [name, values] of line.directives) {
     const directive = name.toLowerCase();
-    if (reservedDirectives.has(directive))
+    const fileTarget = findValueFileDirective(directive)?.name;
+    if (reservedDirectives.has(fileTarget ?? directive))
       throw new ConfigError(`the cluster sets '${directive}' itself`);
-    const words = validateDirective(settings, directive, values);
-    if (directive !== 'port' && directive !== 'dir') shared.push(`--${directive}`, ...words);
+    const words = fileTarget ? values : validateDirective(settings, directive, values);
+    if (fileTarget || directive === 'requirepass') reader.directive(directive, words);
+    if (numberedPorts.test(directive)) firstPorts.set(directive, Number(words[0]));
+    else if (directive !== 'port' && directive !== 'dir') shared.push(`--${directive}`, ...words);
   }
+  const resolved = new Config();
+  reader.apply(resolved);
   const firstPort = settings.isExplicitlySet('port') ? settings.number('port') : defaultFirstPort;
-  const lastPort = 65_535 - peerPortOffset - count + 1;
+  const lastPort = maxPort - peerPortOffset - count + 1;
   if (firstPort < 1 || firstPort > lastPort) {
     throw new ConfigError(`--port must be between 1 and ${lastPort} for ${count} nodes`);
   }
-  return buildPlan(count, firstPort, settings, shared);
+  if (!firstPorts.has('metrics-port')) {
+    firstPorts.set('metrics-port', defaultMetricsPort(firstPort, count, busyPorts));
+  }
+  for (const [directive, port] of firstPorts) {
+    if (port + count - 1 <= maxPort) continue;
+    throw new ConfigError(
+      `--${directive} must be at most ${maxPort - count + 1} for ${count} nodes`,
+    );
+  }
+  const plan = buildPlan(count, firstPort, settings.text('dir'), shared, firstPorts);
+  return { ...plan, password: resolved.text('requirepass') };
+}
+
+function defaultMetricsPort(
+  firstPort: number,
+  count: number,
+  busyPorts: readonly number[],
+): number {
+  const above = firstPort + metricsPortOffset;
+  let first = above + count <= minEphemeralPort ? above : firstPort - peerPortOffset;
+  while (busyPorts.some((port) => port >= first && port < first + count)) first += 1;
+  return first;
 }
 
 function buildPlan(
   count: number,
   firstPort: number,
-  settings: Config,
+  dir: string,
   shared: readonly string[],
-): ClusterPlan {
-  const dir = settings.text('dir');
+  firstPorts: ReadonlyMap<string, number>,
+): Omit<ClusterPlan, 'password'> {
   const ports = Array.from({ length: count }, (_, index) => firstPort + index);
   const seeds = ports.map((port) => `${host}:${port + peerPortOffset}`).join(',');
   const nodes = ports.map((port, index) => {
@@ -99,16 +150,20 @@ function buildPlan(
     const nodeDir = `${dir}/${name}`;
     const seedArgs = count === 1 ? [] : ['--seeds', seeds];
     const bootstrapArgs = count > 1 && index === 0 ? ['--bootstrap', 'yes'] : [];
+    const portFrom = (first = 0): number => (first === 0 ? 0 : first + index);
     const args = [
+      // Before --dir, which would change the meaning of relative paths of value files.
+      ...shared,
       ...['--node-name', name, '--bind', host, '--dir', nodeDir],
       ...['--port', String(port), '--peer-port', String(peerPort)],
+      ...[...firstPorts].flatMap(([flag, first]) => [`--${flag}`, String(portFrom(first))]),
       ...seedArgs,
       ...bootstrapArgs,
-      ...shared,
     ];
-    return { name, port, peerPort, dir: nodeDir, args };
+    const metricsPort = portFrom(firstPorts.get('metrics-port'));
+    return { name, port, peerPort, metricsPort, dir: nodeDir, args };
   });
-  return { dir, nodes, seeds, password: settings.text('requirepass') };
+  return { dir, nodes, seeds };
 }
 
 function parseNodeCount(text: string | undefined): number {

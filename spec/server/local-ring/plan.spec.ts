@@ -1,3 +1,5 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect } from 'chai';
 import { parseCommandLine } from '../../../lib/server/config/command-line.ts';
 import { Config, ConfigError } from '../../../lib/server/config/config.ts';
@@ -6,6 +8,7 @@ import {
   planCluster,
   validateNodeDirectories,
 } from '../../../lib/server/local-ring/plan.ts';
+import { createTempDirectory } from '../../support/server-process.ts';
 
 function plan(...args: readonly string[]): ClusterPlan {
   const found = planCluster(args);
@@ -26,9 +29,9 @@ describe('local ring planning', () => {
     const { nodes, seeds } = plan('3');
     expect(seeds).to.equal('127.0.0.1:17001,127.0.0.1:17002,127.0.0.1:17003');
     expect(nodes.map(({ args, ...fields }) => fields)).to.deep.equal([
-      { name: 'n1', port: 7001, peerPort: 17001, dir: './data/n1' },
-      { name: 'n2', port: 7002, peerPort: 17002, dir: './data/n2' },
-      { name: 'n3', port: 7003, peerPort: 17003, dir: './data/n3' },
+      { name: 'n1', port: 7001, peerPort: 17001, metricsPort: 27001, dir: './data/n1' },
+      { name: 'n2', port: 7002, peerPort: 17002, metricsPort: 27002, dir: './data/n2' },
+      { name: 'n3', port: 7003, peerPort: 17003, metricsPort: 27003, dir: './data/n3' },
     ]);
     for (const [index, node] of nodes.entries()) {
       const config = configOf(node.args);
@@ -40,6 +43,31 @@ describe('local ring planning', () => {
       expect(config.text('seeds')).to.equal(seeds);
       expect(config.flag('bootstrap')).to.equal(index === 0);
     }
+  });
+
+  it('gives each node its own console port, and moves only default ports that are in use', () => {
+    const ports = (...args: string[]) =>
+      planCluster(['2', ...args], [27002, 9122])?.nodes.map((node) =>
+        configOf(node.args).number('metrics-port'),
+      );
+    expect(ports()).to.deep.equal([27003, 27004]);
+    expect(ports('--port', '15001')).to.deep.equal([5001, 5002]);
+    expect(ports('--metrics-port', '9121')).to.deep.equal([9121, 9122]);
+    expect(ports('--metrics-port', '0')).to.deep.equal([0, 0]);
+    expect(() => ports('--metrics-port', '65535')).to.throw(ConfigError, 'at most 65534');
+  });
+
+  it('takes the password and the console port from the environment or a value file', () => {
+    const environment = { REDYNAMO_REQUIREPASS: 'inherited', REDYNAMO_METRICS_PORT: '9121' };
+    expect(planCluster(['2'], [], environment)).to.nested.include({
+      password: 'inherited',
+      'nodes[1].metricsPort': 9122,
+    });
+    const file = join(createTempDirectory(), 'password');
+    writeFileSync(file, 'stored\n');
+    expect(planCluster(['2', '--requirepass-file', file], [], environment)).to.include({
+      password: 'stored',
+    });
   });
 
   it('passes additional directives to every node', () => {
