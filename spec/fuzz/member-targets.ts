@@ -50,6 +50,7 @@ import {
   decodeSentinelStatus,
   encodeSentinelStatus,
 } from '../../lib/cluster/sentinel/sentinel-status.ts';
+import { decodeVitals, encodeVitals } from '../../lib/cluster/status/node-vitals.ts';
 import {
   AcceptorHandshake,
   DiallerHandshake,
@@ -58,6 +59,7 @@ import {
 } from '../../lib/cluster/transport/handshake.ts';
 import { advertiseProtocol } from '../../lib/cluster/transport/peer-protocol.ts';
 import { decodeLayout, encodeLayout } from '../../lib/model/ring/layout.ts';
+import { healthyVitals, troubledVitals } from '../cluster/status/samples.ts';
 import { memberId } from '../model/ring/arbitraries.ts';
 import {
   generateArray,
@@ -262,6 +264,11 @@ export const memberTargets: readonly FuzzTarget[] = [
     })),
     write: encodeSentinelStatus,
     read: decodeSentinelStatus,
+  }),
+  codecTarget('node vitals', {
+    values: [healthyVitals, troubledVitals],
+    write: encodeVitals,
+    read: decodeVitals,
   }),
   codecTarget('layout', {
     values: [sampleLayout(1, 1), sampleLayout(5), { ...sampleLayout(3), removed: [memberId(9)] }],

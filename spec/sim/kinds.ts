@@ -18,6 +18,7 @@ import { simulateOverwrites } from './overwrites.ts';
 import { createPlan } from './plan.ts';
 import { simulateQueues } from './queues.ts';
 import { simulateRenewals } from './renewals.ts';
+import { simulateRestarts } from './restarts.ts';
 import { changesRing } from './ring-changes.ts';
 import { simulateSentinels } from './sentinels.ts';
 import { simulateSessions } from './sessions.ts';
@@ -40,6 +41,7 @@ const workloads = {
   queues: simulateQueues,
   sentinels: simulateSentinels,
   renewals: simulateRenewals,
+  restarts: simulateRestarts,
   sessions: simulateSessions,
   handovers: simulateHandovers,
   sloppy: simulateSloppy,

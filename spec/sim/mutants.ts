@@ -464,6 +464,18 @@ export const mutants: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'restart-with-hints',
+    why: 'a restart is declared safe while hints are pending',
+    only: 'restarts',
+    edits: [
+      {
+        file: 'lib/cluster/status/health-core.ts',
+        find: 'if (hints > 0)',
+        replace: 'if (hints < 0)',
+      },
+    ],
+  },
   ...collectionMutants,
   ...counterMutants,
   ...sentinelMutants,

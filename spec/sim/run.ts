@@ -17,6 +17,7 @@
  *                    bootstrap: create a ring from partial DNS answers
  *                    databases: raise the number of databases (databases.ts)
  *                    handovers: one coordinator during a pause or restart (handovers.ts)
+ *                    restarts: rolling restarts paced by the health verdict (restarts.ts)
  *                    startups: client latency while a node starts (startups.ts)
  *   --mutants      run each mutant until it is detected, like `npm run mutants`, and fail if one
  *                  survives its budget of runs (mutants.ts); --mutant A,B selects a subset

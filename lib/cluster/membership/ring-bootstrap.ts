@@ -199,19 +199,19 @@ export class RingBootstrap {
    * Moves this empty node to the ring of the member at `address`. It deletes its stored ring, so
    * that it joins on the next start. If this rejects with a `RedisError`, nothing has changed.
    */
-  async joinAnother(address: PeerAddress): Promise<void> {
+  async joinAnother(address: PeerAddress, replace: string = this.#options.replace): Promise<void> {
     if (this.#isJoining) throw new RedisError('ERR this node is already joining a ring');
     this.#isJoining = true;
     try {
       await this.#store.settled();
-      await this.#leaveFor(address);
+      await this.#leaveFor(address, replace);
     } catch (error) {
       this.#isJoining = false;
       throw error;
     }
   }
 
-  async #leaveFor(address: PeerAddress): Promise<void> {
+  async #leaveFor(address: PeerAddress, replace: string): Promise<void> {
     const { topology } = this.#joined ?? {};
     assert(topology !== undefined, 'a node that accepts commands must have a ring');
     if (!topology.isSingleNode) throw new RedisError('ERR this node is already a member of a ring');
@@ -222,7 +222,7 @@ export class RingBootstrap {
     const peer = await this.#introductions.find(address, this.#deps.system);
     if (peer === undefined)
       throw new RedisError(`ERR no node with this cluster-name is reachable at ${name}`);
-    const { settings, isGiven, replace } = this.#options;
+    const { settings, isGiven } = this.#options;
     const given = ringDirectives.filter((directive) => isGiven(directive));
     const info = this.#memberInfo(topology.selfId);
     const request = { id: topology.selfId, info, settings, given, replace, readsNewFormats: true };

@@ -2,8 +2,8 @@
  * The encoding of the state that a member reports about itself.
  *
  *   vitals = u8 format 1 | u8 flags | version, notReadyReason, storageState (varint length, UTF-8)
- *            | varints ringVersion, unreachableMembers, storageBytes, records, hints,
- *              pendingPartitions
+ *            | u48 storageBytes | u48 records
+ *            | varints ringVersion, unreachableMembers, hints, pendingPartitions
  *   flags  = 1 isChanging | 2 hasLayoutConflict | 4 isDiskFull | 8 servesReplicas
  *
  * Readers ignore other flags and trailing bytes, so that later versions can add fields.
@@ -27,10 +27,10 @@ export function encodeVitals(vitals: NodeVitals): Buffer {
     .lengthPrefixed(Buffer.from(vitals.version))
     .lengthPrefixed(Buffer.from(vitals.notReadyReason))
     .lengthPrefixed(Buffer.from(vitals.storageState))
+    .u48(vitals.storageBytes)
+    .u48(vitals.records)
     .varint(vitals.ringVersion)
     .varint(vitals.unreachableMembers)
-    .varint(vitals.storageBytes)
-    .varint(vitals.records)
     .varint(vitals.hints)
     .varint(vitals.pendingPartitions)
     .finish();
@@ -47,10 +47,10 @@ export function decodeVitals(bytes: Buffer): NodeVitals {
     version: text(),
     notReadyReason: text(),
     storageState: text(),
+    storageBytes: reader.u48(),
+    records: reader.u48(),
     ringVersion: reader.varint(),
     unreachableMembers: reader.varint(),
-    storageBytes: reader.varint(),
-    records: reader.varint(),
     hints: reader.varint(),
     pendingPartitions: reader.varint(),
     isChanging: (flags & 1) !== 0,

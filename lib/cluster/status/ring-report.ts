@@ -34,6 +34,8 @@ export interface NodeReport {
   readonly weight: number;
   /** A member is `unreachable` if it does not respond but gossip has not yet declared it down. */
   readonly state: 'up' | 'joining' | 'leaving' | 'unreachable' | 'down';
+  /** True for a removed or replaced member, which is listed until that change is complete. */
+  readonly isRemoved: boolean;
   /** Partitions that the node replicates in the newest layout. */
   readonly partitions: number;
   /** The node's fraction of all partition replicas. The shares add up to 1. */

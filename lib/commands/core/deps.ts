@@ -51,8 +51,11 @@ export interface Ring {
  * `RedisError`.
  */
 export interface RingChanges {
-  /** Adds this node, which must be empty, to the ring of the member at the given address. */
-  join(host: string, peerPort: number): MaybePromise<void>;
+  /**
+   * Adds this node, which must be empty, to the ring of the member at the given address, optionally
+   * in place of a dead member.
+   */
+  join(host: string, peerPort: number, replaces?: string): MaybePromise<void>;
   /** `node` is a member name or id. */
   leave(node: string): MaybePromise<void>;
   weight(node: string, weight: number): MaybePromise<void>;

@@ -48,12 +48,24 @@ const nodeOf = ({ deps }: CommandContext, args: readonly Buffer[], at: number): 
 const okWhenAgreed = (changed: MaybePromise<void>): MaybePromise<Reply> =>
   andThen(changed, () => ok);
 
-const join: Handler = ({ deps }, args) => {
-  const port = Number(argument(args, 3).toString());
+function parsePeerPort(text: Buffer): number {
+  const port = Number(text.toString());
   if (!Number.isInteger(port) || port < 1 || port > maxPort) {
     throw new RedisError('ERR invalid peer port');
   }
+  return port;
+}
+
+const join: Handler = ({ deps }, args) => {
+  const port = parsePeerPort(argument(args, 3));
   return okWhenAgreed(deps.cluster.changes.join(argument(args, 2).toString(), port));
+};
+
+const replace: Handler = ({ deps }, args) => {
+  const node = argument(args, 2).toString();
+  if (node === '') throw new RedisError("ERR no member is called ''");
+  const port = parsePeerPort(argument(args, 4));
+  return okWhenAgreed(deps.cluster.changes.join(argument(args, 3).toString(), port, node));
 };
 
 const leave: Handler = (call, args) => {
@@ -198,6 +210,15 @@ export const ringCommand: Command = {
       arity: -3,
       summary: 'Permanently remove a dead node from the ring',
       syntax: 'node [FORCE]',
+    },
+    {
+      ...change,
+      name: 'replace',
+      since: '0.3.0',
+      handler: replace,
+      arity: 5,
+      summary: 'Add this empty node to an existing ring in place of a dead member',
+      syntax: 'node host peer-port',
     },
     helpSubcommand('dynamo', '0.1.0'),
   ],

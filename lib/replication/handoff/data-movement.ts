@@ -3,6 +3,7 @@
  * changes. A new owner bootstraps from the old owners (`partition-bootstrap.ts`, `transfer-service.ts`). An old owner
  * drops its records once all new owners have them (`partition-cleanup.ts`).
  */
+
 import { isPromise, type MaybePromise, noop } from '../../base/maybe-promise.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
@@ -135,6 +136,11 @@ export class DataMovement {
   /** Called when a member becomes reachable again. */
   onPeerUp(member: number): void {
     this.#handoff.onPeerUp(member);
+  }
+
+  /** See `PartitionBootstrap.remaining`. */
+  get partitionsToReceive(): number {
+    return this.isWiping ? this.#topology.pending.length : this.#bootstrap.remaining;
   }
 
   /** True if this node still holds hints or records that belong on other nodes. */

@@ -10,6 +10,7 @@
  * rounds every live old owner must succeed, since it may hold unacknowledged writes. After that, N
  * - W + 1 suffice.
  */
+
 import { StoreError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { forEachConcurrently } from '../../base/runtime/for-each-concurrently.ts';
@@ -72,6 +73,8 @@ export class PartitionBootstrap {
   #progressAtMs = 0;
   /** The reason for the most recent failure, for logging. */
   #reason = 'no source has been contacted';
+  /** Pending partitions that at least one source has sent in the current round. */
+  readonly #received = new Set<number>();
 
   constructor(deps: PartitionBootstrapDeps, options: PartitionBootstrapOptions) {
     this.#deps = deps;
@@ -93,6 +96,16 @@ export class PartitionBootstrap {
     await this.#running;
   }
 
+  /**
+   * Estimates the partitions left, for progress reports. The pending list alone is too coarse: in a
+   * small ring, one checkpoint covers all partitions. The result is 0 only if none is pending.
+   */
+  get remaining(): number {
+    const pending = this.#options.pending();
+    const unsent = pending.filter((partition) => !this.#received.has(partition));
+    return Math.max(unsent.length, Math.min(1, pending.length));
+  }
+
   #tick(): void {
     if (this.#stopped || this.#running !== undefined) return;
     if (this.#options.pending().length === 0) {
@@ -101,6 +114,7 @@ export class PartitionBootstrap {
     }
     this.#running = this.#round().finally(() => {
       this.#running = undefined;
+      this.#received.clear();
     });
   }
 
@@ -161,8 +175,14 @@ export class PartitionBootstrap {
     const { ring, system } = this.#deps;
     const { version } = ring;
     const isCancelled = (): boolean => this.#stopped || ring.version !== version;
+    const slotsPerPartition = slotCount / ring.readLayout.partitions;
+    const onProgress = (slot: number): void => {
+      const end = Math.floor(slot / slotsPerPartition);
+      for (let at = slots.from / slotsPerPartition; at < end; at += 1) this.#received.add(at);
+    };
     try {
-      return await pullSlots(this.#deps, source, { version, slots, skipsEqual: true, isCancelled });
+      const options = { version, slots, skipsEqual: true, isCancelled, onProgress };
+      return await pullSlots(this.#deps, source, options);
     } catch (error) {
       if (!isTransientError(error)) throw error;
       this.#reason = `${ring.nameOf(source)}: ${error.message}`;

@@ -2,6 +2,7 @@
  * Copies a slot range from another owner, page by page (transfer-service.ts). If the source stops
  * responding, the current page is retried, because restarting could discard hours of progress.
  */
+
 import { ownedCopy } from '../../base/bytes.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
@@ -47,6 +48,8 @@ export interface PullSlotsOptions {
   isCancelled(): boolean;
   /** Called for every record that the source has sent. */
   onRecord?(record: TransferredRecord): void;
+  /** Called after each page with the first slot that has not been copied completely. */
+  onProgress?(slot: number): void;
 }
 
 /**
@@ -59,7 +62,7 @@ export async function pullSlots(
   options: PullSlotsOptions,
 ): Promise<boolean> {
   const { replica, background } = deps;
-  const { onRecord } = options;
+  const { onRecord, slots } = options;
   let resumeAfter: Buffer | undefined;
   do {
     await background.slice();
@@ -76,6 +79,9 @@ export async function pullSlots(
       if (onRecord !== undefined) for (const record of batch) onRecord(record);
     }
     resumeAfter = page.next;
+    options.onProgress?.(
+      resumeAfter === undefined ? slots.to : transferStartSlot(slots, resumeAfter),
+    );
   } while (resumeAfter !== undefined);
   return true;
 }

@@ -113,7 +113,7 @@ export async function launch(
       sentinelServer?.renewTls();
     });
   }
-  const startNode = async (): Promise<Node> => {
+  const startNode = async (replaces: string | undefined): Promise<Node> => {
     const transport = peers.createTransport(new TcpSockets(log));
 
     const aof = new ScratchNodes(config, {
@@ -135,17 +135,18 @@ export async function launch(
       clientPort: port || server.port,
       process: () => ({ ...processInfo(), configFile: config.file }),
       shutdown: () => handlers.shutdown(),
-      restart: () =>
-        switchToNextNode().then(announceNode, (error: unknown) => handlers.failed(error)),
+      replaces,
+      restart: (member) =>
+        switchToNextNode(member).then(announceNode, (error: unknown) => handlers.failed(error)),
     });
     peerPort = transport.port;
     return started;
   };
   /** Stops the current node, if any, and starts a new one on the same data directory. */
-  const switchToNextNode = async (): Promise<void> => {
+  const switchToNextNode = async (replaces?: string): Promise<void> => {
     monitoring.setNode(undefined);
     releaseClients(clients);
-    node = await dispatch.switchTo(Promise.resolve(node?.stop()).then(startNode));
+    node = await dispatch.switchTo(Promise.resolve(node?.stop()).then(() => startNode(replaces)));
   };
   /** Directs Sentinel clients and load balancers to the node, once it accepts connections. */
   const announceNode = async (): Promise<void> => {

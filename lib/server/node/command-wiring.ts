@@ -75,7 +75,7 @@ interface Host extends ConnectionsDeps, Omit<ServerDeps, 'runId' | 'timeUs'> {
   readonly storage: Pick<Storage, 'files'>;
   /** Replaces the standard command table. */
   readonly commands?: readonly Command[];
-  restart(): Promise<void>;
+  restart(replaces?: string): Promise<void>;
 }
 
 /**
@@ -205,9 +205,9 @@ function createRingChanges(
 ): Changes {
   const { changes } = coordination.membership;
   return {
-    join: async (host, port) => {
-      await founding.joinAnother({ host, port });
-      await hostDeps.restart();
+    join: async (host, port, replaces) => {
+      await founding.joinAnother({ host, port }, replaces);
+      await hostDeps.restart(replaces);
     },
     leave: (node) => changes.leave(node),
     weight: (node, weight) => changes.weight(node, weight),

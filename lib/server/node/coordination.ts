@@ -199,6 +199,10 @@ export class Coordination {
     return !this.#movement.hasNoStraysSince(Number.POSITIVE_INFINITY);
   }
 
+  get partitionsToReceive(): number {
+    return this.#movement.partitionsToReceive;
+  }
+
   get membersUp(): number {
     const { ring } = this.#components;
     return ring.active.filter((member) => ring.status(member) === 'up').length;

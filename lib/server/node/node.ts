@@ -127,7 +127,9 @@ export interface NodeDeps {
    * Stops this node and starts a new one on the same storage. Resolves once the new node has joined
    * its ring.
    */
-  restart(): Promise<void>;
+  restart(replaces?: string): Promise<void>;
+  /** The dead member that was passed to `restart`. Overrides `replace-node`. */
+  readonly replaces?: string | undefined;
 }
 
 export interface Node {

@@ -49,7 +49,7 @@ export function peerSecurityOf(config: Pick<Config, 'text'>): PeerSecurity {
 
 export function ringBootstrapOptions(
   config: Config,
-  { clientPort }: { readonly clientPort: number },
+  { clientPort, replaces }: { readonly clientPort: number; readonly replaces?: string | undefined },
 ): RingBootstrapOptions {
   if (Buffer.byteLength(config.text('zone')) > maxZoneBytes) {
     throw new ConfigError(`bad value for 'zone': at most ${maxZoneBytes} bytes`);
@@ -65,7 +65,7 @@ export function ringBootstrapOptions(
     seeds: parseSeeds(config.text('seeds')),
     bootstrap: config.flag('bootstrap'),
     expectedNodes: config.number('bootstrap-expect'),
-    replace: config.text('replace-node'),
+    replace: replaces ?? config.text('replace-node'),
     salvage: config.flag('salvage'),
     // Without a peer secret there can be no members on other machines, so there is no need to wait
     // for one to connect.

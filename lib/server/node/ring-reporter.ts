@@ -3,6 +3,8 @@
 import { emptyBytes } from '../../base/bytes.ts';
 import { withoutPrefix } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
+import { noop } from '../../base/maybe-promise.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import { assessPartitions } from '../../cluster/status/health-core.ts';
 import { decodeVitals, encodeVitals } from '../../cluster/status/node-vitals.ts';
@@ -14,6 +16,7 @@ import {
   type Transport,
 } from '../../cluster/transport/transport.ts';
 import type { MemberView } from '../../commands/core/deps.ts';
+import { withDiskTimeout } from '../../replication/coordinator/common/query-members.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { HintStore } from '../../storage/replica/hint-store.ts';
 import type { Coordination } from './coordination.ts';
@@ -23,6 +26,7 @@ import type { Readiness } from './readiness.ts';
 import { countGainedPartitions } from './ring-status.ts';
 
 interface RingReporterDeps {
+  readonly system: System;
   readonly version: string;
   readonly transport: Transport;
   readonly topology: Topology;
@@ -37,6 +41,7 @@ interface RingReporterDeps {
 type Answer = NodeVitals | 'silent' | 'outdated';
 
 const replyTimeoutMs = 2000;
+const sizeTimeoutMs = 500;
 
 export class RingReporter {
   readonly #deps: RingReporterDeps;
@@ -47,7 +52,7 @@ export class RingReporter {
     this.#deps = deps;
     deps.transport.handle(statusKinds.vitals, ({ from }) => {
       if (!deps.topology.isKnown(from)) throw new RedisError('ERR the sender is not a member');
-      return encodeVitals(this.#localVitals());
+      return this.#localVitals().then(encodeVitals);
     });
   }
 
@@ -109,15 +114,18 @@ export class RingReporter {
     return {
       ...{ id, name, host, port, peerPort, zone, weight, partitions },
       state: stateOf(member, answer),
+      isRemoved: newest.removed.includes(id),
       share: partitions / newest.owners.length,
       transfer: { done: total - pending, total },
       vitals,
     };
   }
 
-  #localVitals(): NodeVitals {
+  async #localVitals(): Promise<NodeVitals> {
     const { version, topology, store, hints, coordination, readiness } = this.#deps;
     const { members, membership, servingGuard } = coordination;
+    // If the disk is slow, the previous size is reported.
+    await withDiskTimeout(this.#deps, sizeTimeoutMs, () => store.refreshSize()).then(noop, noop);
     return {
       version,
       notReadyReason: this.phase === 'running' ? (readiness.notReadyReason ?? '') : this.phase,
@@ -127,7 +135,7 @@ export class RingReporter {
       storageBytes: store.sizeBytes(),
       records: Math.max(0, store.records - hints.pending),
       hints: hints.pending,
-      pendingPartitions: topology.pending.length,
+      pendingPartitions: coordination.partitionsToReceive,
       isChanging: topology.isChanging,
       hasLayoutConflict: membership.exchange.hasConflict,
       isDiskFull: store.space.isFull,

@@ -12,6 +12,7 @@
  * All rows are checksummed (`row.ts`) except the empty cleanup index entries. Reads see only
  * committed rows (rule: committed reads).
  */
+
 import { emptyBytes } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
 import { Deferred, type MaybePromise, noop } from '../../base/maybe-promise.ts';
@@ -199,18 +200,22 @@ export class Store {
     return { count, low, high };
   }
 
-  /** Returns the cached size on disk, which may be a few seconds old. */
-  sizeBytes(): number {
+  /** Measures the size on disk, unless that was done in the last few seconds. Never rejects. */
+  refreshSize(): MaybePromise<void> {
     const nowMs = this.#system.clock.monotonicMs();
-    if (this.#phase === 'open' && nowMs - this.#sizeReadAtMs > maxSizeAgeMs) {
-      this.#sizeReadAtMs = nowMs;
-      this.#storage.sizeBytes().then(
-        (bytes) => {
-          this.#sizeBytes = bytes;
-        },
-        () => undefined,
-      );
-    }
+    if (this.#phase !== 'open' || nowMs - this.#sizeReadAtMs <= maxSizeAgeMs) return undefined;
+    this.#sizeReadAtMs = nowMs;
+    return this.#storage.sizeBytes().then(
+      (bytes) => {
+        this.#sizeBytes = bytes;
+      },
+      () => undefined,
+    );
+  }
+
+  /** Returns the last measured size on disk, and starts a new measurement. */
+  sizeBytes(): number {
+    void this.refreshSize();
     return this.#sizeBytes;
   }
 

@@ -1,0 +1,27 @@
+import type { NodeVitals } from '../../../lib/cluster/status/ring-report.ts';
+
+export const healthyVitals: NodeVitals = {
+  version: '0.3.0',
+  notReadyReason: '',
+  storageState: 'ok',
+  ringVersion: 7,
+  unreachableMembers: 0,
+  storageBytes: 2 ** 40,
+  records: 42,
+  hints: 0,
+  pendingPartitions: 0,
+  isChanging: false,
+  hasLayoutConflict: false,
+  isDiskFull: false,
+  servesReplicas: true,
+};
+
+export const troubledVitals: NodeVitals = {
+  ...healthyVitals,
+  notReadyReason: 'stopping',
+  unreachableMembers: 1,
+  hints: 3,
+  pendingPartitions: 5,
+  isChanging: true,
+  isDiskFull: true,
+};
