@@ -118,7 +118,11 @@ export class Connection {
     const { code = '', reason, message = 'closed by the server' } = this.#cause ?? {};
     const text = `${what} ${this.address}: ${socketErrors[code] ?? reason ?? (message || code)}`;
     const isMisconfigured = /CERT|SIGNATURE|^ERR_(SSL|TLS)/.test(code);
-    return isMisconfigured ? new ToolError(text, 'connection') : new LinkError(text);
+    if (isMisconfigured) return new ToolError(text, 'connection');
+    const wasDropped = this.#cause === undefined || code === 'ECONNRESET';
+    const isAtStart = wasDropped && this.#redis.stream?.bytesRead === 0;
+    const need = this.#redis.options.tls ? 'a client certificate, or no TLS' : 'TLS';
+    return new LinkError(isAtStart ? `${text} (the port may require ${need})` : text);
   }
 }
 

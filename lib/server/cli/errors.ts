@@ -11,6 +11,8 @@ export const exitCodes = {
   /** Part of the ring's data has no quorum. */
   unavailable: 5,
   notConfirmed: 6,
+  /** `verify` found no difference, but some keys kept changing. */
+  inconclusive: 7,
 } as const;
 
 export type Outcome = keyof typeof exitCodes;

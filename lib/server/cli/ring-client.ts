@@ -25,7 +25,7 @@ export async function fetchReport(tool: Tool, connection: Connection): Promise<R
 export async function pollReports(
   tool: Tool,
   isDone: (report: RingReport) => boolean,
-  onFailure: (reason: string) => void,
+  onFailure = (reason: string): void => tool.waitingFor(reason),
 ): Promise<RingReport> {
   let connection: Connection | undefined;
   for (;;) {

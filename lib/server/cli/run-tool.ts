@@ -18,7 +18,7 @@ Exit codes:
   0 success                           4 --timeout expired
   1 failed, degraded or different     5 the ring is unavailable
   2 invalid command line              6 not confirmed
-  3 cannot connect or authenticate`;
+  3 cannot connect or authenticate    7 verify could not compare every key`;
 
 /** Returns the exit code. Rejects only if the tool has a bug. */
 export async function runTool(args: readonly string[], host: ToolHost): Promise<number> {

@@ -6,7 +6,7 @@ import type { HealthVerdict, NodeReport, RingReport } from '../../cluster/status
 import { formatEndpoint } from './endpoint.ts';
 import { ToolError } from './errors.ts';
 import { fetchReport, pollReports } from './ring-client.ts';
-import { formatTable } from './text.ts';
+import { formatShare, formatTable } from './text.ts';
 import type { Tool, ToolCommand, ToolResult } from './tool.ts';
 
 const defaultWaitSeconds = 600;
@@ -59,8 +59,7 @@ async function wait(tool: Tool): Promise<ToolResult> {
   let safeReports = 0;
   const onBlocked = (reason: string): void => {
     safeReports = 0;
-    tool.unfinished = reason;
-    tool.terminal.waiting(reason);
+    tool.waitingFor(reason);
   };
   const isSafe = (report: RingReport): boolean => {
     if (report.detachedReason !== '') throw new ToolError(report.detachedReason);
@@ -93,7 +92,7 @@ function formatNodes({ nodes }: RingReport, contactedHost: string): string[] {
     state,
     zone || '-',
     vitals?.version ?? '-',
-    `${(100 * share).toFixed(1)}%`,
+    formatShare(share),
     vitals === null ? '-' : formatHumanSize(vitals.storageBytes),
     vitals?.hints ?? '-',
     ...(showsTransfers ? [transfer.total > 0 ? `${transfer.done}/${transfer.total}` : '-'] : []),

@@ -9,6 +9,10 @@ export function printable(text: string): string {
   });
 }
 
+export function formatShare(fraction: number): string {
+  return `${(100 * fraction).toFixed(1)}%`;
+}
+
 /** Returns the lines of a table without borders, so that awk and grep can process them. */
 export function formatTable(
   head: readonly string[],

@@ -57,6 +57,12 @@ export class Tool {
     throw new ToolError(`${connection.address} is not a Redynamo node; check -h and -p`);
   }
 
+  /** Shows what a polling loop waits for, now and after a timeout. */
+  waitingFor(reason: string): void {
+    this.unfinished = reason;
+    this.terminal.waiting(reason);
+  }
+
   /** Rejects if the command has ended, which stops polling loops. */
   sleep(ms: number): Promise<void> {
     return sleep(ms, undefined, { signal: this.#ended.signal });
