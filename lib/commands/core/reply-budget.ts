@@ -10,7 +10,7 @@ import type { CommandContext, CommandEntry } from './command.ts';
 
 /** Smaller replies are simply built. The connection applies the limit to them. */
 const uncheckedBytes = 4 * 1024 * 1024;
-/** A low limit on this node must not disconnect the clients of other nodes. */
+/** A low limit on this node must not disconnect the clients of other nodes, or fail a dump. */
 const minForwardedBytes = 1024 ** 3;
 /** With items smaller than this, the objects of a reply are a large part of its memory. */
 const maxPackedItemBytes = 256;
@@ -63,5 +63,6 @@ function maxBytesFor({ deps, session }: CommandContext): number {
   // Replies to a script do not go to the client. The memory limit of scripts covers them.
   if (session.caller !== undefined) return Number.POSITIVE_INFINITY;
   const { hardBytes } = outputLimit(deps.settings, 'normal');
-  return session.isRemote ? Math.max(hardBytes, minForwardedBytes) : hardBytes;
+  const isInternal = session.id === 0;
+  return session.isRemote || isInternal ? Math.max(hardBytes, minForwardedBytes) : hardBytes;
 }

@@ -2,6 +2,7 @@
  * The commands that ACL rules may refer to: this server's commands, plus the Redis commands that it
  * does not implement.
  */
+
 import { AclCatalogue, type KnownCommand } from '../../redis/acl/catalogue.ts';
 import { aclCategoriesOf } from '../acl/categories.ts';
 import type { Command } from '../core/command.ts';
@@ -13,7 +14,7 @@ import { commandTable } from './table.ts';
  */
 const onlyInRedis: { readonly [categories: string]: string } = {
   'admin slow dangerous':
-    'failover module|load module|loadex module|unload psync replconf sync latency|graph ' +
+    'failover module|load module|loadex module|unload psync latency|graph ' +
     'cluster|addslots cluster|addslotsrange cluster|bumpepoch cluster|delslots ' +
     'cluster|delslotsrange cluster|failover cluster|flushslots cluster|replicate ' +
     'cluster|reset cluster|set-config-epoch cluster|setslot',

@@ -2,6 +2,7 @@
  * All commands that this server supports. To add a command, add an entry to the array for its
  * group.
  */
+
 import { aclCommands } from '../acl/acl-commands.ts';
 import { clusterCommands } from '../cluster/cluster.ts';
 import { clientCommands } from '../connection/client-commands.ts';
@@ -11,6 +12,7 @@ import { dumpCommands } from '../dump/dump-commands.ts';
 import { loadCommand } from '../dump/loading.ts';
 import { savingCommands } from '../dump/saving.ts';
 import { shutdownCommand } from '../dump/shutdown.ts';
+import { syncCommands } from '../dump/sync.ts';
 import { dynCommands } from '../dynamo/dyn.ts';
 import { keyCommands } from '../generic/keys.ts';
 import { geoCommands } from '../geo/geo.ts';
@@ -53,6 +55,7 @@ export const commandTable: readonly Command[] = [
   ...functionCommands,
   ...serverCommands,
   ...savingCommands,
+  ...syncCommands,
   shutdownCommand,
   ...diagnosticCommands,
   ...clusterCommands,

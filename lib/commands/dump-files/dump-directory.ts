@@ -5,10 +5,12 @@
  * recognized by a random id in its header. Any other dump may be the only copy of its data, so it
  * is renamed first. That includes loaded dumps, because a load can skip keys.
  */
-import { isError, RedisError, StoreError } from '../../base/errors.ts';
+
+import { RedisError, StoreError } from '../../base/errors.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import { isDumpFile, isOwnDumpFile } from '../../redis/rdb/dump-file.ts';
 import type { DataFiles } from '../../storage/engine/storage.ts';
+import { readDumpHeader, writeDumpFile } from './dump-io.ts';
 import {
   decodeSaveRecord,
   dumpIdBytes,
@@ -25,14 +27,12 @@ export interface DumpSource {
   isIncomplete(): boolean;
 }
 
-/** Covers all auxiliary fields of a dump written by this server. */
-const headerBytes = 256;
 /** The `ctime` field up to its value, a 32-bit count of seconds. */
 const ctimePrefix = Buffer.from('\xfa\x05ctime\xc2', 'latin1');
 const temporaryName = /^redynamo-save-[0-9a-f]{16}\.tmp$/;
 /** The node creates and removes these files as it runs, so a dump there would not last. */
 const reservedName =
-  /^(ballast|clean-(files|stop)|commit-log-\d+|hash-trees|identity|last-save|unread|watermark)$/;
+  /^(ballast|clean-(files|stop)|commit-log-\d+|hash-trees|identity|last-(backup|save)|unread|watermark)$/;
 
 export class DumpDirectory {
   readonly #files: DataFiles;
@@ -73,7 +73,7 @@ export class DumpDirectory {
 
   /** Earlier versions kept no record, but their dumps carry a creation time. */
   async #readLegacyTime(name: string): Promise<void> {
-    const header = await this.#readHeader(name);
+    const header = await readDumpHeader(this.#files, name);
     const at = header.indexOf(ctimePrefix);
     const valueAt = at + ctimePrefix.length;
     if (!isOwnDumpFile(header) || at < 0 || valueAt + 4 > header.length) return;
@@ -90,7 +90,7 @@ export class DumpDirectory {
     const id = this.#system.random.bytes(dumpIdBytes).toString('hex');
     const temporary = `redynamo-save-${id}.tmp`;
     try {
-      await this.#writeFile(temporary, source.chunks(id));
+      await writeDumpFile(this.#files, temporary, source.chunks(id));
       await this.#preserveExisting(name, source.isIncomplete());
       await this.#files.rename(temporary, name);
     } catch (error) {
@@ -98,16 +98,6 @@ export class DumpDirectory {
       throw error;
     }
     await this.#recordSave(name, id);
-  }
-
-  async #writeFile(name: string, chunks: AsyncIterable<Buffer>): Promise<void> {
-    const file = await this.#files.create(name);
-    try {
-      for await (const chunk of chunks) await file.append(chunk);
-      await file.sync();
-    } finally {
-      await file.close();
-    }
   }
 
   async #preserveExisting(name: string, isIncomplete: boolean): Promise<void> {
@@ -136,21 +126,11 @@ export class DumpDirectory {
 
   /** Returns the header. Other files, such as a configuration file, must not even be renamed. */
   async #requireDump(name: string): Promise<Buffer> {
-    const header = await this.#readHeader(name);
+    const header = await readDumpHeader(this.#files, name);
     if (header.length === 0 || isDumpFile(header)) return header;
     throw new RedisError(
       `ERR ${name} already exists and is not a dump: set dbfilename to another name`,
     );
-  }
-
-  async #readHeader(name: string): Promise<Buffer> {
-    try {
-      for await (const header of this.#files.readChunks(name, headerBytes)) return header;
-      return Buffer.alloc(0);
-    } catch (error) {
-      if (!isError(error)) throw error;
-      throw new RedisError(`ERR cannot read the existing file ${name}: ${error.message}`);
-    }
   }
 
   /** The dump is already in place, so a failure here does not fail the save. */

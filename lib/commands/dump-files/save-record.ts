@@ -1,5 +1,6 @@
 /**
  * The `last-save` file: when this node last wrote a dump, and which dumps it may replace.
+ * `last-backup` has the same format, for scheduled backups.
  *
  *   {"version": 1, "savedAtMs": wall clock, "dumps": [[file name, dump id], ...]}
  *

@@ -1,4 +1,5 @@
 /** Runs one save at a time, and tracks the results for LASTSAVE, INFO and metrics. */
+
 import { RedisError } from '../../base/errors.ts';
 import { noop } from '../../base/maybe-promise.ts';
 import type { Clock, System } from '../../base/runtime/interfaces.ts';
@@ -65,7 +66,8 @@ export class SaveManager {
     }
   }
 
-  get fields(): readonly (readonly [name: string, value: string | number])[] {
+  /** `scheduledAtMs` is the time of the last scheduled backup, if there was one. */
+  fields(scheduledAtMs = 0): readonly (readonly [name: string, value: string | number])[] {
     const nowMs = this.#clock.monotonicMs();
     const beganAtMs = this.#beganAtMs;
     const isRunning = beganAtMs !== undefined;
@@ -81,7 +83,10 @@ export class SaveManager {
       ['rdb_current_bgsave_time_sec', isRunning ? msToSeconds(nowMs - beganAtMs) : -1],
       ['rdb_saves', this.#completed],
       // Unlike rdb_last_save_time, this never makes a restart look like a backup.
-      ['rdb_last_backup_time', msToSeconds(this.#directory.savedAtMs ?? 0)],
+      [
+        'rdb_last_backup_time',
+        msToSeconds(Math.max(this.#directory.savedAtMs ?? 0, scheduledAtMs)),
+      ],
     ];
   }
 }

@@ -1,7 +1,8 @@
 /**
  * SAVE, BGSAVE and LASTSAVE. A save writes the data of the whole ring to an RDB file
  * (redis/rdb/dump-file.ts). Clients are served meanwhile, so the dump is not a point-in-time
- * snapshot: each key is captured at some moment during the save.
+ * snapshot: each key is captured at some moment during the save. SYNC and scheduled backups
+ * produce their dumps in the same way.
  */
 
 import { assert } from '../../base/assert.ts';
@@ -14,6 +15,7 @@ import { maxScanPageKeys } from '../../replication/coordinator/common/coordinato
 import type { Command, CommandContext, CommandEntry, Handler } from '../core/command.ts';
 import { msToSeconds } from '../dump-files/saves.ts';
 import { OptionReader } from '../protocol/arguments.ts';
+import { rediscoverLibraries } from '../scripting/libraries.ts';
 import { createInternalContext, withNewSession } from './internal-context.ts';
 
 /**
@@ -26,6 +28,8 @@ const targetBatchBytes = 4 * 1024 * 1024;
 const chunkBytes = 256 * 1024;
 /** The reply of PEXPIRETIME for a missing key. */
 const missingKeyExpiry = -2;
+
+export type DumpScope = 'everything' | 'functions';
 
 const save: Handler = (call) => {
   call.deps.disk.saves.requireIdle();
@@ -63,12 +67,48 @@ export async function saveAndLog(call: CommandContext): Promise<boolean> {
 /** Throws at once if this node refuses reads. */
 function write(call: CommandContext): Promise<void> {
   const { deps } = call;
+  requireReads(call);
+  return deps.disk.saves.run(deps.settings.text('dbfilename'), {
+    chunks: (id) => dumpChunks(call, id, 'everything'),
+    isIncomplete: () => mayLackRecords(call),
+  });
+}
+
+/**
+ * Yields a dump whose header contains `id`. Unlike SAVE, which can salvage a damaged node, it fails
+ * if data may be missing, and does so before the chunk that would complete the file.
+ */
+export async function* backupChunks(
+  call: CommandContext,
+  id: string,
+  scope: DumpScope = 'everything',
+): AsyncGenerator<Buffer> {
+  requireReads(call);
+  for await (const chunk of dumpChunks(call, id, scope)) {
+    requireReads(call);
+    if (mayLackRecords(call)) {
+      throw new RedisError(
+        'ERR the backup would lack corrupt or lost records; BGSAVE writes the remaining data',
+      );
+    }
+    // A large value is split so that it stays within a client's output buffer limit.
+    for (let at = 0; at < chunk.length; at += 2 * chunkBytes)
+      yield chunk.subarray(at, at + 2 * chunkBytes);
+  }
+}
+
+function dumpChunks(call: CommandContext, id: string, scope: DumpScope): AsyncGenerator<Buffer> {
+  return coalesce(serializeAll(createInternalContext(call), id, scope));
+}
+
+function requireReads({ deps }: CommandContext): void {
   const refusal = deps.health.refusal();
   if (refusal?.scope === 'everything') throw new RedisError(refusal.text);
-  return deps.disk.saves.run(deps.settings.text('dbfilename'), {
-    chunks: (id) => coalesce(serializeAll(createInternalContext(call), id)),
-    isIncomplete: () => !deps.cluster.isMultiNode && deps.metrics.damagedRecords() > 0,
-  });
+}
+
+/** A ring reads damaged records from their other owners. */
+function mayLackRecords({ deps }: CommandContext): boolean {
+  return !deps.cluster.isMultiNode && deps.metrics.damagedRecords() > 0;
 }
 
 /** Coalesces small buffers into writes of about `chunkBytes`. */
@@ -86,15 +126,21 @@ async function* coalesce(pieces: AsyncIterable<Buffer>): AsyncGenerator<Buffer> 
   yield Buffer.concat(buffered);
 }
 
-async function* serializeAll(call: CommandContext, id: string): AsyncGenerator<Buffer> {
+async function* serializeAll(
+  call: CommandContext,
+  id: string,
+  scope: DumpScope,
+): AsyncGenerator<Buffer> {
   const { settings, system } = call.deps;
   const { version } = call.deps.server;
   const writer = new DumpFileWriter();
   yield writer.header(`${version}+${id}`, system.clock.wallMs());
+  await rediscoverLibraries(call);
   const libraries = await commandOf(call, 'function|dump').run(call, []);
   if (!Buffer.isBuffer(libraries)) throw toError(libraries);
   yield writer.libraries(libraries);
-  for (let db = 0; db < settings.number('databases'); db += 1) {
+  const databases = scope === 'everything' ? settings.number('databases') : 0;
+  for (let db = 0; db < databases; db += 1) {
     const { keys, mayBeMore } = await call.coordinator.counts(db, 'whole ring');
     // Skip empty databases: every scan iterates over the keys of all databases, and fails if too
     // many owners are down.

@@ -45,7 +45,6 @@ const unsupportedCommands: ReadonlyMap<string, string> = new Map([
   ['sentinel', 'Sentinel clients connect to sentinel-port'],
   ['failover', noReplicas],
   ['psync', noReplicas],
-  ['sync', noReplicas],
 ]);
 
 /**

@@ -206,7 +206,7 @@ export function findLibraryByFunction(
   return found;
 }
 
-async function scanLibraryNames(coordinator: Coordinator): Promise<readonly string[]> {
+export async function scanLibraryNames(coordinator: Coordinator): Promise<readonly string[]> {
   const names: string[] = [];
   let cursor = 0n;
   do {

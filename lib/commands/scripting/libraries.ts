@@ -8,6 +8,7 @@ import {
   compileLibraryWithTimeout,
   type FunctionLibraries,
   functionsDb,
+  scanLibraryNames,
 } from '../script-cache/function-cache.ts';
 import { isClusterEnabled } from '../settings/settings.ts';
 
@@ -37,6 +38,17 @@ export function getLibraries(
 export function readStoredLibraries(call: CommandContext): Promise<FunctionLibraries> {
   if (!hasFunctionStorage(call)) return Promise.resolve(new Map());
   return call.functions.read(libraryCoordinator(call), call.deps.system.clock);
+}
+
+/**
+ * Makes the next read return every stored library, without relying on the cache or on an estimated
+ * count. Rejects if part of the ring is unreadable.
+ */
+export async function rediscoverLibraries(call: CommandContext): Promise<void> {
+  if (!hasFunctionStorage(call)) return;
+  const coordinator = libraryCoordinator(call);
+  const { mayBeMore } = await coordinator.counts(functionsDb, 'whole ring');
+  if (mayBeMore === true) call.functions.invalidate(await scanLibraryNames(coordinator));
 }
 
 /** False if the database of the function libraries holds the keys of clients instead. */

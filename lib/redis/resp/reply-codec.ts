@@ -200,6 +200,7 @@ function writeKind(writer: ByteWriter, reply: TaggedReply, level: Level): void {
       writer.bytes(reply.encoded);
       break;
     case 'header':
+    case 'raw':
       throw new AssertionFailure('a streamed reply is never forwarded');
     case 'push':
     case 'replies':

@@ -2,6 +2,7 @@
  * Measures a reply without encoding it. The result is a lower bound for both protocols, so a reply
  * that fits within a limit is never rejected because of this estimate.
  */
+
 import { isBytes } from '../../base/bytes.ts';
 import { Bulk, type Reply } from './reply.ts';
 
@@ -31,6 +32,8 @@ export function replyBytes(reply: Reply): number {
       return totalBytes(reply.replies);
     case 'prepared':
       return replyBytes(reply.reply);
+    case 'raw':
+      return reply.bytes.length;
     case 'packed':
       return reply.replyBytes;
     case 'none':

@@ -11,6 +11,7 @@
  *
  * The classes are distinguished by `kind`, a prototype getter that uses no memory per instance.
  */
+
 import { defaultErrorCode, type ErrorCode } from '../../base/error-codes.ts';
 export type Reply =
   | number
@@ -35,6 +36,7 @@ export type Reply =
   | ReplySequence
   | PreparedReply
   | AggregateHeader
+  | RawBytes
   | PackedReply
   | OversizedReply
   | readonly Reply[];
@@ -229,6 +231,17 @@ export class AggregateHeader {
   }
   get kind(): 'header' {
     return 'header';
+  }
+}
+
+/** Part of a streamed reply that is sent without any framing. The bytes must not be borrowed. */
+export class RawBytes {
+  readonly bytes: Buffer;
+  constructor(bytes: Buffer) {
+    this.bytes = bytes;
+  }
+  get kind(): 'raw' {
+    return 'raw';
   }
 }
 

@@ -11,6 +11,7 @@
  * portion at a time. Borrowed views in it are copied, but Buffers that own their memory must not be
  * modified.
  */
+
 import {
   copyInto,
   emptyBytes,
@@ -276,6 +277,9 @@ export class ReplyWriter {
         break;
       case 'header':
         this.#aggregateHeader(reply.type, reply.count, protocol);
+        break;
+      case 'raw':
+        this.#appendChunk(reply.bytes);
         break;
       case 'packed':
         this.#encode(decodeReply(reply.encoded), protocol);

@@ -5,6 +5,7 @@
  * `redis-directives.ts`.
  */
 
+import { backupDirectives } from './backup-directives.ts';
 import { clusterDirectives } from './cluster-directives.ts';
 import { renameCommandValue } from './rename-command.ts';
 import { sentinelDirectives } from './sentinel-directives.ts';
@@ -151,6 +152,7 @@ export const directives: readonly SupportedDirective[] = [
     ...fileName,
     summary: 'The file in dir that SAVE and BGSAVE write, and DYN.LOAD reads.',
   },
+  ...backupDirectives,
   {
     name: 'appendfilename',
     default: 'appendonly.aof',

@@ -31,6 +31,7 @@ import {
 import { loadTlsOptions, watchTlsConfig } from '../config/tls-options.ts';
 import { openAclFile } from '../config/users-file.ts';
 import type { Node } from '../node/node.ts';
+import { openBackupLocation } from './backup-location.ts';
 import { Monitoring } from './monitoring.ts';
 import { PeerNetwork } from './peer-network.ts';
 import { ScratchNodes } from './scratch-nodes.ts';
@@ -126,6 +127,7 @@ export async function launch(
     const started = await aof.createOwner({
       system,
       storage: createStorage(directory, system, config.flag('salvage')),
+      backupLocation: openBackupLocation(directory, config.text('backup-dir')),
       transport,
       clients,
       traffic: clients,

@@ -391,6 +391,22 @@ export const metricGroups: readonly MetricGroup[] = [
         'Unix time of the last successful dump, or 0 if this node never wrote one.',
         'rdb_last_backup_timestamp_seconds',
       ),
+      gauge('backup_interval_seconds', 'Time between scheduled backups, or 0 if they are off.'),
+      gauge('backup_in_progress', '1 while a scheduled backup is being written.'),
+      gauge(
+        'backup_last_success_time',
+        'Unix time at which the last good scheduled backup began, or 0 if there is none.',
+        'backup_last_success_timestamp_seconds',
+      ),
+      gauge('backup_age_seconds', 'Age of the last good scheduled backup, or -1 if there is none.'),
+      gauge('backup_last_size_bytes', 'Size of the last good scheduled backup.'),
+      counter('backup_failures', 'Scheduled backups that have failed since startup.'),
+      {
+        name: 'backup_last_ok',
+        type: 'gauge',
+        help: '0 if the last scheduled backup failed, otherwise 1.',
+        collect: isOk('backup_last_status'),
+      },
       counter('rdb_saves', 'Dumps completed since startup.'),
       {
         name: 'rdb_last_save_success',

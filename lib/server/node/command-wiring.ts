@@ -21,6 +21,7 @@ import { Dispatcher } from '../../commands/dispatch/dispatcher.ts';
 import { commandTable } from '../../commands/dispatch/table.ts';
 import type { AofSupport } from '../../commands/dump/aof-support.ts';
 import { withAofSupport } from '../../commands/dump/loading.ts';
+import type { BackupSchedule } from '../../commands/dump-files/backup-schedule.ts';
 import type { SaveManager } from '../../commands/dump-files/saves.ts';
 import { keyEvents } from '../../commands/notifications/notifier.ts';
 import type { LibraryNameStore } from '../../commands/script-cache/function-cache.ts';
@@ -61,6 +62,7 @@ type Components = InfoSources & {
   readonly replica: Replica;
   readonly sweeper: Sweeper;
   readonly counts: OperationCounts;
+  readonly backups: BackupSchedule | undefined;
   readonly election: MasterElection | undefined;
   readonly founding: RingBootstrap;
   readonly topology: Topology;
@@ -178,7 +180,7 @@ function createCommandDeps(
     },
     metrics: {
       longWaits,
-      persistence: () => persistenceInfoFields(components, saves),
+      persistence: () => persistenceInfoFields(components, saves, components.backups),
       dynamo: () => dynamoInfoFields(components, hostDeps.process().eventLoopDelayP99Ms),
       damagedRecords: () => components.store.corruptRecords + components.store.lostRecords,
       expiredKeys: () => sweeper.expiredKeys,

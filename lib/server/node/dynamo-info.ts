@@ -7,6 +7,7 @@ import type { System } from '../../base/runtime/interfaces.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import type { LinkCounts, Transport } from '../../cluster/transport/transport.ts';
 import type { InfoFields } from '../../commands/core/deps.ts';
+import type { BackupSchedule } from '../../commands/dump-files/backup-schedule.ts';
 import type { SaveManager } from '../../commands/dump-files/saves.ts';
 import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
 import type { Store, StoreState } from '../../storage/engine/store.ts';
@@ -156,12 +157,14 @@ export function storageState({
 export function persistenceInfoFields(
   { config, store, losses }: Pick<DynamoInfoDeps, 'config' | 'store' | 'losses'>,
   saves: SaveManager,
+  backups: BackupSchedule | undefined,
 ): InfoFields {
   const writable = store.state !== 'fenced' && !store.space.isFull;
   return [
     ['loading', 0],
     ['async_loading', 0],
-    ...saves.fields,
+    ...saves.fields(backups?.lastAtMs),
+    ...(backups?.fields ?? []),
     ['aof_enabled', 1],
     ['aof_rewrite_in_progress', 0],
     ['aof_rewrite_scheduled', 0],

@@ -30,6 +30,9 @@ import type { CommandDeps, ProcessView } from '../../commands/core/deps.ts';
 import type { Dispatch } from '../../commands/core/dispatch.ts';
 import type { Dispatcher } from '../../commands/dispatch/dispatcher.ts';
 import type { AofSupport } from '../../commands/dump/aof-support.ts';
+import { backupChunks } from '../../commands/dump/saving.ts';
+import type { BackupLocation } from '../../commands/dump-files/backup-directory.ts';
+import type { BackupSchedule } from '../../commands/dump-files/backup-schedule.ts';
 import { SaveManager } from '../../commands/dump-files/saves.ts';
 import type { LibraryNameStore } from '../../commands/script-cache/function-cache.ts';
 import type { Clients, TrafficCounters } from '../../commands/session/clients.ts';
@@ -63,6 +66,7 @@ import { Sweeper } from '../../storage/replica/sweeper.ts';
 import { createRingActivity, type RingActivity } from '../activity/ring-activity.ts';
 import type { Config } from '../config/config.ts';
 import type { NodeSnapshot } from '../monitoring/snapshot.ts';
+import { openBackupSchedule } from './backup-wiring.ts';
 import { createDispatcher } from './command-wiring.ts';
 import { Coordination } from './coordination.ts';
 import { DataLossTracker } from './data-loss-tracker.ts';
@@ -102,6 +106,7 @@ interface NodeComponents {
   readonly pubsub: PubSub;
   readonly coordination: Coordination;
   readonly readiness: Readiness;
+  readonly backups: BackupSchedule | undefined;
   readonly election: MasterElection | undefined;
   readonly reporter: RingReporter;
 }
@@ -109,6 +114,8 @@ interface NodeComponents {
 export interface NodeDeps {
   readonly system: System;
   readonly storage: Storage;
+  /** Without it, the node writes no scheduled backups. */
+  readonly backupLocation?: BackupLocation;
   readonly transport: Transport;
   readonly clients: Clients;
   readonly traffic: TrafficCounters;
@@ -226,8 +233,9 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
   const coordination = await Coordination.create(localComponents);
   const readiness = new Readiness(coordination, store, system.clock);
   const reporter = new RingReporter({ ...localComponents, coordination, readiness });
+  const backups = await openBackupSchedule(localComponents, readiness);
   const election = createMasterElection({ ...localComponents, coordination, readiness });
-  const components = { ...localComponents, coordination, readiness, election, reporter };
+  const components = { ...localComponents, coordination, readiness, election, backups, reporter };
   const dispatch = createDispatcher(components, deps, saves);
   assignClientIdRange(deps.clients, topology);
   const activity = createRingActivity(components, dispatch);
@@ -270,6 +278,7 @@ async function start(
       dispatch.runForwarded(commands, traits, deadlineMs, policy),
     dispatch,
   );
+  components.backups?.start((id) => backupChunks(dispatch.backgroundContext('backup'), id));
   components.reporter.phase = 'running';
 }
 
@@ -304,7 +313,7 @@ async function stop(components: NodeComponents, treeFiles: TreeFileDeps): Promis
   const { founding, background, sweeper, coordination, transport } = components;
   const { store, trees, replica, clock } = components;
   components.reporter.phase = 'stopping';
-  if (components.election !== undefined) await components.election.stop();
+  await Promise.all([components.election?.stop(), components.backups?.stop()]);
   founding.stop();
   background.stop();
   await sweeper.stop();

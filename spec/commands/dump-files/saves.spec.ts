@@ -1,4 +1,5 @@
 /** Dumps replace only this node's own dumps, and their time is reported correctly. */
+
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -26,7 +27,7 @@ describe('Saves', () => {
 
   const open = () => SaveManager.open(files, time.system(), 'dump.rdb');
   const put = (name: string, text: string | Buffer) => files.write(name, Buffer.from(text), true);
-  const info = (saves: SaveManager) => Object.fromEntries(saves.fields);
+  const info = (saves: SaveManager) => Object.fromEntries(saves.fields());
 
   function save(saves: SaveManager, meanwhile = async () => {}): Promise<void> {
     return saves.run('dump.rdb', {

@@ -3,6 +3,7 @@
  * replaced by writing a temporary file and renaming it; the rename is durable only once the
  * directory is synced. Callers must not write the same file concurrently.
  */
+
 import { fdatasync, fsync, write, writeSync } from 'node:fs';
 import {
   type FileHandle,
@@ -39,10 +40,12 @@ const reservedInodes = 12;
 
 export class DiskFiles implements DataFiles {
   readonly #directory: string;
-  readonly #slowAppend: SlowAppendState = { lastMs: Number.NEGATIVE_INFINITY };
+  readonly #slowAppend: SlowAppendState;
 
-  constructor(directory: string) {
+  /** Unless `mayBlock`, the disk always counts as slow, so appends use the thread pool. */
+  constructor(directory: string, { mayBlock = true } = {}) {
     this.#directory = directory;
+    this.#slowAppend = { lastMs: mayBlock ? Number.NEGATIVE_INFINITY : Number.POSITIVE_INFINITY };
   }
 
   read(name: string): Promise<Buffer | undefined> {
@@ -234,7 +237,8 @@ class DiskLogFile implements LogFile {
       throw toStoreError(error);
     }
     const endMs = performance.now();
-    if (endMs - startMs > slowMs) this.#slowAppend.lastMs = endMs;
+    if (endMs - startMs > slowMs)
+      this.#slowAppend.lastMs = Math.max(this.#slowAppend.lastMs, endMs);
   }
 
   async sync(): Promise<void> {
