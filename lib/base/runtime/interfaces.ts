@@ -13,6 +13,8 @@ export interface Clock {
   monotonicMs(): number;
   /** CPU time used since the process started. */
   cpuMs(): number;
+  /** Set while a live import suspends expiry; see expiry-time.ts. */
+  readonly expiryFrozenAtMs?: number | undefined;
 }
 
 /** A handle for cancelling a scheduled callback. */

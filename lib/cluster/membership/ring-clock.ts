@@ -11,6 +11,7 @@
  * starting node adopts the time of the serving members. A single-node ring uses its wall clock, as
  * Redis does.
  */
+
 import type { Clock } from '../../base/runtime/interfaces.ts';
 import { clockSkewMs, maxClockSkewMs, medians } from './clock-skew-monitor.ts';
 
@@ -45,6 +46,7 @@ const roundingMs = 0.5;
 export class RingClock implements Clock {
   /** The local machine's clock. */
   readonly local: Clock;
+  expiryFrozenAtMs: number | undefined;
   readonly #readings = new Map<number, Reading>();
   /** Ring time minus the local monotonic time. Undefined in a single-node ring. */
   #aheadMs: number | undefined;

@@ -6,6 +6,7 @@
 
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { mapResult } from '../../base/maybe-promise.ts';
+import { expiryTimeMs, toWallMs } from '../../base/runtime/expiry-time.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import { ErrorReply } from '../../redis/resp/reply.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
@@ -65,7 +66,13 @@ export interface CommandContext {
  * transaction.
  */
 export function wallMsOf({ txn, deps }: Pick<CommandContext, 'txn' | 'deps'>): number {
-  return txn?.nowMs ?? deps.system.clock.wallMs();
+  const { clock } = deps.system;
+  return txn === undefined ? clock.wallMs() : toWallMs(clock, txn.nowMs);
+}
+
+/** Returns the time against which a write checks expiry. */
+export function expiryTimeOf({ txn, deps }: Pick<CommandContext, 'txn' | 'deps'>): number {
+  return txn?.nowMs ?? expiryTimeMs(deps.system.clock);
 }
 
 /**

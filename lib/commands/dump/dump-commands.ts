@@ -20,7 +20,13 @@ import {
   prepareSnapshot,
   shouldUseSnapshot,
 } from '../collections/snapshot-writes.ts';
-import { type Command, type CommandContext, type Handler, wallMsOf } from '../core/command.ts';
+import {
+  type Command,
+  type CommandContext,
+  expiryTimeOf,
+  type Handler,
+  wallMsOf,
+} from '../core/command.ts';
 import { collectionKindOf, lookUpAny, updateKey } from '../keyspace/access.ts';
 import { firstArgumentKey } from '../metadata/command-metadata.ts';
 import { type KeyEvent, keyEvents } from '../notifications/notifier.ts';
@@ -106,7 +112,7 @@ const restore: Handler = (call, args) => {
       isLarge && call.txn
         ? prepareLargePayload(call, call.txn, key, payload)
         : decodePayload(call, payload);
-    if (expireAtMs !== 0 && expireAtMs <= wallMsOf(call)) {
+    if (expireAtMs !== 0 && expireAtMs <= expiryTimeOf(call)) {
       return andThen(updateKey(call, key, { kind: 'delete' }), () => ok);
     }
     return write(call, key, value, { expireAtMs, replace });

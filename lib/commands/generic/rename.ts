@@ -19,7 +19,7 @@ import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
 import type { DatabaseKey } from '../../replication/transactions/transaction.ts';
 import { countKeyLookup } from '../collections/elements.ts';
-import { type Command, type CommandContext, type Handler, wallMsOf } from '../core/command.ts';
+import { type Command, type CommandContext, expiryTimeOf, type Handler } from '../core/command.ts';
 import { collectionKindOf, updateKey } from '../keyspace/access.ts';
 import { notifyKeyChanged } from '../keyspace/key-effects.ts';
 import { removeCovered } from '../keyspace/tracked.ts';
@@ -59,7 +59,7 @@ function readSource(call: CommandContext, key: Buffer): MaybePromise<Source | un
   const from = { db: session.db, key: ownedCopy(key) };
   const options = { r: session.r, strict: call.policy.strict };
   return andThen(coordinator.readRecord(from.db, from.key, options), (record) => {
-    const current = record && visibleSibling(record, wallMsOf(call));
+    const current = record && visibleSibling(record, expiryTimeOf(call));
     return record && current && { from, current, context: record.vv };
   });
 }

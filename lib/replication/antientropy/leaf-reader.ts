@@ -6,6 +6,7 @@
 
 import type { Hash64 } from '../../base/keyed-hash.ts';
 import { hash64Equals } from '../../base/keyed-hash.ts';
+import { expiryTimeMs } from '../../base/runtime/expiry-time.ts';
 import type { Clock } from '../../base/runtime/interfaces.ts';
 import { timestampToMs } from '../../model/causal/hybrid-clock.ts';
 import {
@@ -81,6 +82,7 @@ export class LeafReader {
     const entries: LeafEntry[] = [];
     const corrupt: RecordKey[] = [];
     const nowMs = this.#clock.wallMs();
+    const expiryMs = expiryTimeMs(this.#clock);
     const end = await this.#forEachRow(
       this.#store.cursor(range),
       segmentRows,
@@ -88,7 +90,7 @@ export class LeafReader {
         const recordKey = parseRecordKey(key);
         if (hash === undefined) corrupt.push(recordKey);
         else if ((hash.low | hash.high) !== 0)
-          entries.push(createEntry(recordKey, value, hash, nowMs));
+          entries.push(createEntry(recordKey, value, hash, nowMs, expiryMs));
       },
     );
     return { entries, corrupt, end: end ?? range.to };
@@ -172,12 +174,18 @@ export class LeafReader {
   }
 }
 
-function createEntry(recordKey: RecordKey, row: Buffer, hash: Hash64, nowMs: number): LeafEntry {
+function createEntry(
+  recordKey: RecordKey,
+  row: Buffer,
+  hash: Hash64,
+  nowMs: number,
+  expiryMs: number,
+): LeafEntry {
   return {
     ...hash,
     recordKey,
     isFresh: Math.abs(timestampToMs(maxTimestampInRow(row)) - nowMs) < freshMs,
-    isDead: isDeadRow(row, nowMs),
+    isDead: isDeadRow(row, expiryMs),
   };
 }
 

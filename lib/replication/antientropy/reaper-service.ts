@@ -5,6 +5,7 @@ import { RedisError, StoreError } from '../../base/errors.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
 import { hash64Equals } from '../../base/keyed-hash.ts';
 import { noop } from '../../base/maybe-promise.ts';
+import { expiryTimeMs } from '../../base/runtime/expiry-time.ts';
 import type { PeerRequestHandler } from '../../cluster/transport/transport.ts';
 import { prunableDots, siblingKind } from '../../model/causal/record.ts';
 import {
@@ -314,7 +315,7 @@ export class ReaperService {
 
   /** Uses the local clock, so that a node never purges a value that it still serves. */
   #isDead(row: Buffer): boolean {
-    return isDeadRow(row, this.#deps.system.clock.wallMs());
+    return isDeadRow(row, expiryTimeMs(this.#deps.system.clock));
   }
 
   /** Applies `inspect` to the stored row. Returns undefined if the row is missing or corrupt. */

@@ -6,6 +6,7 @@
 import { appendItem } from '../../base/arrays.ts';
 import { NotCoordinator, RedisError, StoreError } from '../../base/errors.ts';
 import { andThen, isPromise } from '../../base/maybe-promise.ts';
+import { expiryTimeMs } from '../../base/runtime/expiry-time.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import { sleepFor } from '../../base/runtime/interfaces.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
@@ -130,7 +131,7 @@ export class Executor {
     const { backends, records, system } = this.#deps;
     const { recordKey, write } = request;
     if (write.op !== 'update' || write.options !== undefined) return false;
-    const staged = records.open(recordKey, system.clock.wallMs());
+    const staged = records.open(recordKey, expiryTimeMs(system.clock));
     if (staged === undefined || staged.holdsCollection()) return false;
     let mutation: MutationResult<UpdateResult>;
     let rows: readonly StagedRow[];

@@ -10,6 +10,7 @@ import type { RedisError } from '../../base/errors.ts';
 import { hasCode, NotCoordinator, StoreError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { awaitAll, runWithCallbacks } from '../../base/maybe-promise.ts';
+import { expiryTimeMs } from '../../base/runtime/expiry-time.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { Record } from '../../model/causal/record.ts';
@@ -70,7 +71,7 @@ export class Loader {
   openCached(request: WriteRequest): LoadedRecords | undefined {
     const { records: store, system } = this.#deps;
     const batch = new Batch([request], undefined);
-    const records = new LoadedRecords(this.#deps, batch, store, system.clock.wallMs());
+    const records = new LoadedRecords(this.#deps, batch, store, expiryTimeMs(system.clock));
     return records.openAll() ? records : undefined;
   }
 
@@ -246,7 +247,7 @@ class BatchLoad implements LeafCheckListener, RequestWait {
 
   #loadLocal(): void {
     if (this.#isDone) return;
-    const nowMs = this.#deps.system.clock.wallMs();
+    const nowMs = expiryTimeMs(this.#deps.system.clock);
     const cached = new LoadedRecords(this.#deps, this.#batch, this.#store, nowMs, this.#known);
     if (!cached.openAll()) this.#loadFromDisk(nowMs);
     else if (this.#tryExecute(cached)) this.#finish();

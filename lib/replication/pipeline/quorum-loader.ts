@@ -3,6 +3,7 @@
 import { NotCoordinator, StoreError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { isPromise } from '../../base/maybe-promise.ts';
+import { expiryTimeMs } from '../../base/runtime/expiry-time.ts';
 import type { FailedPeerDrain } from '../../cluster/leadership/peer-drain.ts';
 import type { Record } from '../../model/causal/record.ts';
 import { coversDot, emptyVersionVector } from '../../model/causal/version-vector.ts';
@@ -144,7 +145,7 @@ export class QuorumLoader {
     const { replica, system } = this.#deps;
     const areThere = (): boolean => replica.elements.collections.countOf(recordKey) > 0;
     if (!replica.rows.mayHoldElements(recordKey)) return areThere();
-    return replica.staging.load([recordKey], system.clock.wallMs(), areThere);
+    return replica.staging.load([recordKey], expiryTimeMs(system.clock), areThere);
   }
 
   /**

@@ -84,7 +84,8 @@ export class TransactionRequest<T = unknown> extends WriteRequest<T> {
   }
 
   override get recipient(): PopRecipient | undefined {
-    return this.options.recipient;
+    const { recipient } = this.options;
+    return recipient?.isReplaying === true ? undefined : recipient;
   }
 
   ignoresValue(recordKey: RecordKey): boolean {

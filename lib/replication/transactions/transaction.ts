@@ -49,7 +49,7 @@ export interface Transaction {
   reconcile(db: number, key: Buffer): void;
   /** Folds the retired shares of a string or element (rule: counter folding). */
   foldCounter(recordKey: RecordKey, fold: Fold): void;
-  /** The wall-clock time, which is constant throughout the transaction. */
+  /** The time against which expiry is checked, which is constant throughout the transaction. */
   readonly nowMs: number;
   /**
    * Returns the result of an operation that may be asynchronous. Such an operation is started only
@@ -134,6 +134,8 @@ export interface PopRecipient {
   readonly isRemote?: boolean;
   /** True if a pop takes a further step before it reaches the client. A late pop is then discarded. */
   readonly defersDelivery?: boolean;
+  /** True for a live import. Its source has delivered the elements, so they are never requeued. */
+  readonly isReplaying?: boolean;
   addPop(pop: UnackedPop): void;
 }
 

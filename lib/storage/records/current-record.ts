@@ -4,6 +4,7 @@
  */
 
 import { allocPooled, copyUnlessLarge, view } from '../../base/bytes.ts';
+import { type ExpiryClock, toWallMs } from '../../base/runtime/expiry-time.ts';
 import type { HybridClock, Timestamp } from '../../model/causal/hybrid-clock.ts';
 import { emptyRecord, type Record } from '../../model/causal/record.ts';
 import {
@@ -44,6 +45,7 @@ export interface CurrentRecord {
 export interface DotSource {
   readonly actors: Pick<ActorAllocator, 'choose'>;
   readonly clock: HybridClock;
+  readonly wallClock: ExpiryClock;
 }
 
 /**
@@ -170,8 +172,8 @@ export class CurrentRow extends LazyRecord implements CurrentRecord {
 
   /** Like `issue`, for a record that has been modified since it was read from this row. */
   issueFor(modified: Pick<CurrentRecord, 'vv' | 'record'>, context: VersionVector): Dot {
-    const { actors, clock } = this.#dotSource;
-    const timestamp = clock.tick(this.nowMs);
+    const { actors, clock, wallClock } = this.#dotSource;
+    const timestamp = clock.tick(toWallMs(wallClock, this.nowMs));
     const choice = actors.choose(this.localActors, modified, context, timestamp);
     this.#localActors = choice.localActors;
     return { actor: choice.actor, timestamp };

@@ -62,7 +62,12 @@ export function isDeadState(state: RecordState): boolean {
 /** Leaves time for the record to be committed before the sweeper reaches its index entry. */
 const resolutionDelayMs = 200;
 
-export function computeRecordStatus(record: Record, nowMs: number): RecordStatus {
+/** `nowMs` decides expiry. It differs from `wallMs` only while expiry is frozen. */
+export function computeRecordStatus(
+  record: Record,
+  nowMs: number,
+  wallMs: number = nowMs,
+): RecordStatus {
   if (hasProvisional(record)) return { state: 'provisional', dueAtMs: nowMs + resolutionDelayMs };
   const first = winningSibling(record.siblings);
   if (first !== undefined && first.kind !== siblingKind.tombstone) {
@@ -83,5 +88,5 @@ export function computeRecordStatus(record: Record, nowMs: number): RecordStatus
         state: 'expired',
         dueAtMs: Math.max(...values.map((sibling) => sibling.expireAtMs)),
       }
-    : { state: 'deleted', dueAtMs: nowMs };
+    : { state: 'deleted', dueAtMs: wallMs };
 }

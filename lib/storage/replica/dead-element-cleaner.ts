@@ -11,6 +11,7 @@
 
 import { StoreError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
+import { expiryTimeMs } from '../../base/runtime/expiry-time.ts';
 import { forEachConcurrently } from '../../base/runtime/for-each-concurrently.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import { WeightedSemaphore } from '../../base/runtime/weighted-semaphore.ts';
@@ -263,7 +264,7 @@ export class DeadElementCleaner {
   #possiblyDead(meta: RecordKey, page: readonly StorageEntry[]): readonly StorageEntry[] {
     const row = this.#replica.rows.find(meta);
     if (row === undefined || row.length === 0) return page;
-    if (isDeadRow(row, this.#system.clock.wallMs())) return page;
+    if (isDeadRow(row, expiryTimeMs(this.#system.clock))) return page;
     const flushTimestamp = this.#replica.flushed.of(meta.db);
     return page.filter(
       ({ key, value }) =>
@@ -295,7 +296,7 @@ export class DeadElementCleaner {
 
   /** Deletes the dead rows among the given elements and returns how many are gone. */
   async #remove(meta: RecordKey, recordKeys: readonly RecordKey[]): Promise<number> {
-    const nowMs = this.#system.clock.wallMs();
+    const nowMs = expiryTimeMs(this.#system.clock);
     try {
       const { gone, done } = await this.#replica.maintenance.removeRows(
         [meta, ...recordKeys],
@@ -333,7 +334,7 @@ export class DeadElementCleaner {
     if (!this.#isSingleNode()) return false;
     const { rows, maintenance } = this.#replica;
     const isObsolete = await rows.change(meta, 'overwrite', (row, _, corrupt) => {
-      const isGone = row === undefined || isDeadRow(row, this.#system.clock.wallMs());
+      const isGone = row === undefined || isDeadRow(row, expiryTimeMs(this.#system.clock));
       return { pending: undefined, result: isGone && corrupt === undefined };
     });
     if (!isObsolete) return false;

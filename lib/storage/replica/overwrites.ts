@@ -1,5 +1,6 @@
 /** Stages writes that replace a whole cached record, working on its bytes without decoding them. */
 
+import { expiryTimeMs } from '../../base/runtime/expiry-time.ts';
 import { overwriteTimestamp, peekExpiry, peekMaxTimestamp } from '../../model/causal/overwrite.ts';
 import { plainSibling, putCoveringAll } from '../../model/causal/record.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
@@ -140,6 +141,6 @@ export class Overwrites {
   }
 
   #hasExpired(expireAtMs: number): boolean {
-    return expireAtMs !== 0 && expireAtMs <= this.#deps.system.clock.wallMs();
+    return expireAtMs !== 0 && expireAtMs <= expiryTimeMs(this.#deps.system.clock);
   }
 }

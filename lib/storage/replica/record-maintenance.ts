@@ -5,6 +5,7 @@
 
 import { emptyBytes } from '../../base/bytes.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
+import { expiryTimeMs } from '../../base/runtime/expiry-time.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import { peekSingleValueExpiry } from '../../model/causal/overwrite.ts';
 import { pruneDots, removeSiblings } from '../../model/causal/record.ts';
@@ -69,7 +70,7 @@ export class RecordMaintenance {
       if (row === undefined || stored === undefined || action === 'keep') return none;
       const refreshed = {
         ...stored,
-        ...computeRecordStatus(stored.record, this.#options.system.clock.wallMs()),
+        ...computeRecordStatus(stored.record, expiryTimeMs(this.#options.system.clock)),
       };
       const next = action === 'delete' ? undefined : refreshed;
       return { pending: this.#writer.write(this.#rows, recordKey, row, next), result: undefined };
@@ -195,6 +196,6 @@ export class RecordMaintenance {
   }
 
   #hasExpired(expireAtMs: number): boolean {
-    return isExpired(expireAtMs, this.#options.system.clock.wallMs());
+    return isExpired(expireAtMs, expiryTimeMs(this.#options.system.clock));
   }
 }

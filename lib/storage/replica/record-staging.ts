@@ -15,6 +15,7 @@ import {
   noop,
   runWithCallbacks,
 } from '../../base/maybe-promise.ts';
+import { expiryTimeMs, toWallMs } from '../../base/runtime/expiry-time.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import type { Record } from '../../model/causal/record.ts';
 import { holdsCollection, withoutFlushed } from '../../model/causal/visibility.ts';
@@ -150,7 +151,7 @@ export class RecordStaging implements ReplicaStore {
   hasElement(element: RecordKey): MaybePromise<boolean> {
     const meta = parentRecordKey(element);
     const { kind, name } = parseElementKey(element.storageKey);
-    return this.load([meta], this.#deps.system.clock.wallMs(), (open) => {
+    return this.load([meta], expiryTimeMs(this.#deps.system.clock), (open) => {
       const elements = open(meta)?.collection.of(elementKinds[kind]);
       return elements?.has(mapKey(name)) === true;
     });
@@ -159,7 +160,7 @@ export class RecordStaging implements ReplicaStore {
   /** Schedules another check that a key's metadata is consistent with its local elements. */
   recheck(meta: RecordKey): void {
     this.#elements.markCleared(meta);
-    const nowMs = this.#deps.system.clock.wallMs();
+    const nowMs = expiryTimeMs(this.#deps.system.clock);
     runWithCallbacks(() => this.load([meta], nowMs, (open) => open(meta)), noop, noop);
   }
 
@@ -256,7 +257,10 @@ export class RecordStaging implements ReplicaStore {
   ): StagedRow {
     const { system } = this.#deps;
     const before = previous && readRecordStatus(previous);
-    const status = statusAfterOverwrite(before, computeRecordStatus(record, nowMs));
+    const status = statusAfterOverwrite(
+      before,
+      computeRecordStatus(record, nowMs, toWallMs(this.#deps.system.clock, nowMs)),
+    );
     const stored = { state: status.state, dueAtMs: status.dueAtMs, localActors, record };
     const row = encodeRecordRow(recordKey.storageKey, stored, system.hashes.crc32);
     return { recordKey, previous, row, status };
@@ -337,7 +341,7 @@ export class RecordStaging implements ReplicaStore {
     const bytes = ifFits ? incoming.reduce((sum, { record }) => sum + valueBytes(record), 0) : 0;
     const checksSpace = !hasSpaceFor(space, bytes);
     for (const { record } of incoming) peerTimestamps.observe(record.vv);
-    const nowMs = system.clock.wallMs();
+    const nowMs = expiryTimeMs(system.clock);
     const recordKeys = incoming.map(({ recordKey }) => recordKey);
     const stored = this.#rows.withKeys(recordKeys, (find) => {
       let growthBytes = 0;

@@ -5,6 +5,7 @@
 
 import { emptyBytes } from '../../base/bytes.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
+import { expiryTimeMs } from '../../base/runtime/expiry-time.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import type { HybridClock } from '../../model/causal/hybrid-clock.ts';
 import { newWinnerView } from '../../model/causal/record-codec.ts';
@@ -52,8 +53,8 @@ export class RecordWriter {
     const { actors, clock } = options;
     this.#options = options;
     this.#elements = elements;
-    this.#dotSource = { actors, clock };
-    this.#elementDotSource = { actors: new ElementActorAllocator(actors), clock };
+    this.#dotSource = { actors, clock, wallClock: options.system.clock };
+    this.#elementDotSource = { ...this.#dotSource, actors: new ElementActorAllocator(actors) };
   }
 
   /** Returns the dot source to use, which differs for top-level keys and elements. */
@@ -66,7 +67,7 @@ export class RecordWriter {
    * collection is cached.
    */
   current(recordKey: RecordKey, row: Buffer | undefined): CurrentRow {
-    const nowMs = this.#options.system.clock.wallMs();
+    const nowMs = expiryTimeMs(this.#options.system.clock);
     const current = new CurrentRow(
       row,
       this.#options.flushed().of(recordKey.db),

@@ -95,7 +95,7 @@ export class Replica {
     this.prunedActors = new PrunedActors(system.clock);
     this.#observer = observer;
     this.rows = new RowStore(store, options);
-    this.dotSource = { actors: this.actors, clock };
+    this.dotSource = { actors: this.actors, clock, wallClock: system.clock };
     this.peerTimestamps = new PeerTimestamps(system, clock);
     const newest = (): Timestamp => this.peerTimestamps.newest;
     this.#flushes = new FlushManager(store, system, clock, {

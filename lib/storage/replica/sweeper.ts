@@ -9,6 +9,7 @@
 
 import { StoreError } from '../../base/errors.ts';
 import { noop } from '../../base/maybe-promise.ts';
+import { expiryTimeMs } from '../../base/runtime/expiry-time.ts';
 import type { System, Timer } from '../../base/runtime/interfaces.ts';
 import { type CleanupIndexKind, cleanupIndexRange, parseCleanupIndexKey } from '../engine/keys.ts';
 import { encodeNodeMetadata } from '../engine/node-metadata.ts';
@@ -121,7 +122,7 @@ export class Sweeper {
   }
 
   async #expire(): Promise<void> {
-    const nowMs = this.#system.clock.wallMs();
+    const nowMs = expiryTimeMs(this.#system.clock);
     // Wait for pending writes so that the scan does not skip entries that are already due.
     await this.#store.readable();
     await this.#processDue('expires', nowMs);
@@ -168,7 +169,7 @@ export class Sweeper {
     )
       return;
     this.#purgedAtMs = clock.monotonicMs();
-    await this.#processDue('expired', clock.wallMs());
+    await this.#processDue('expired', expiryTimeMs(clock));
     await this.#processDue('deleted', clock.wallMs() - tombstoneRetentionMs);
   }
 
@@ -228,7 +229,7 @@ export class Sweeper {
   async #clearElements(recordKey: RecordKey): Promise<boolean> {
     const row = this.#replica.rows.peek(recordKey);
     const mayBeDead =
-      row === undefined || row.length === 0 || isDeadRow(row, this.#system.clock.wallMs());
+      row === undefined || row.length === 0 || isDeadRow(row, expiryTimeMs(this.#system.clock));
     return !mayBeDead || this.deadElements.cleanKey(recordKey);
   }
 
@@ -266,7 +267,7 @@ export class Sweeper {
       this.onProvisional(recordKey);
       return 'keep';
     }
-    const { state, dueAtMs } = computeRecordStatus(stored.record, this.#system.clock.wallMs());
+    const { state, dueAtMs } = computeRecordStatus(stored.record, expiryTimeMs(this.#system.clock));
     if (state === 'expired' && stored.state !== 'expired') this.#expired(recordKey);
     if (isDeadState(state) && isSingleNode && !mustKeep) {
       this.purgedRecords += 1;
