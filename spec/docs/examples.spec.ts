@@ -5,7 +5,11 @@ import { describeIfInstalled } from '../support/server-process.ts';
 import { blocksOf, expectedLinesOf, pagesIn, stepsOf } from './markdown.ts';
 import { Terminal } from './terminal.ts';
 
-const tutorials = ['README.md', ...pagesIn('docs/getting-started')];
+const tutorials = [
+  'README.md',
+  ...pagesIn('docs/getting-started'),
+  'docs/operating/importing-files.md',
+];
 const guides = pagesIn('docs/developing');
 
 const notExecuted = [
@@ -20,13 +24,16 @@ const notExecuted = [
   'npm install "$URL"',
 ];
 
+const runningRedis = [
+  'mkdir redis',
+  'redis-server --bind 127.0.0.1 --port 6379 --dir redis --repl-diskless-sync-delay 0',
+  'redis-cli SET greeting hello',
+];
+
 /** Commands that create the state that a page assumes. */
 const prerequisites: Readonly<Record<string, readonly string[]>> = {
-  'docs/getting-started/migrating-from-redis.md': [
-    'mkdir redis',
-    'redis-server --bind 127.0.0.1 --port 6379 --dir redis --repl-diskless-sync-delay 0',
-    'redis-cli SET greeting hello',
-  ],
+  'docs/getting-started/migrating-from-redis.md': runningRedis,
+  'docs/operating/importing-files.md': runningRedis,
 };
 
 /** Contexts differ from run to run. */

@@ -58,6 +58,16 @@ import {
   type HandshakeStep,
 } from '../../lib/cluster/transport/handshake.ts';
 import { advertiseProtocol } from '../../lib/cluster/transport/peer-protocol.ts';
+import {
+  decodeImportMessage,
+  decodeSavedImport,
+  defaultOptions,
+  encodeImportState,
+  type ImportMessage,
+  initialProgress,
+  noImport,
+  type SavedImport,
+} from '../../lib/commands/import/import-state.ts';
 import { decodeLayout, encodeLayout } from '../../lib/model/ring/layout.ts';
 import { healthyVitals, troubledVitals } from '../cluster/status/samples.ts';
 import { memberId } from '../model/ring/arbitraries.ts';
@@ -255,6 +265,23 @@ export const memberTargets: readonly FuzzTarget[] = [
     values: states,
     write: encodeBallotState,
     read: decodeBallotState,
+  }),
+  codecTarget<ImportMessage>('import message', {
+    values: [{ record: noImport, requestsEnd: true, progress: initialProgress }],
+    write: encodeImportState,
+    read: decodeImportMessage,
+  }),
+  codecTarget<SavedImport>('import state', {
+    values: [
+      {
+        ring: 'ab',
+        record: noImport,
+        options: defaultOptions,
+        checkpoint: { replicationId: 'f', offset: 9, db: 1 },
+      },
+    ],
+    write: encodeImportState,
+    read: decodeSavedImport,
   }),
   codecTarget('Sentinel status', {
     values: [true, false].map((flag) => ({

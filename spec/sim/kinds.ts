@@ -6,6 +6,7 @@ import { simulateCarts } from './carts.ts';
 import { simulateCounters } from './counters.ts';
 import { simulateDatabases } from './databases.ts';
 import { simulateHandovers } from './handovers.ts';
+import { simulateImports } from './imports.ts';
 import { simulateLinear } from './linear.ts';
 import {
   createLinearPlan,
@@ -36,6 +37,7 @@ const workloads = {
   carts: simulateCarts,
   counters: simulateCounters,
   databases: simulateDatabases,
+  imports: simulateImports,
   'multi-key': simulateMultiKey,
   overwrites: simulateOverwrites,
   queues: simulateQueues,

@@ -6,6 +6,7 @@
 
 import { collectionMutants } from './collection-mutants.ts';
 import { counterMutants } from './counter-mutants.ts';
+import { importMutants } from './import-mutants.ts';
 import { linearMutants } from './linear-mutants.ts';
 import { multiKeyMutants } from './multi-key-mutants.ts';
 import type { Mutant } from './mutant-types.ts';
@@ -477,6 +478,7 @@ export const mutants: readonly Mutant[] = [
     ],
   },
   ...collectionMutants,
+  ...importMutants,
   ...counterMutants,
   ...sentinelMutants,
   ...transactionMutants,

@@ -19,6 +19,7 @@ import { createNode, type Node } from '../../lib/server/node/node.ts';
 import type { Storage } from '../../lib/storage/engine/storage.ts';
 import { createProcessDeps, toPlainReply } from '../support/fake-node.ts';
 import { silentLog } from '../support/logs.ts';
+import type { SimRedis } from './sim-redis.ts';
 import { SimStorage } from './sim-storage.ts';
 import type { VirtualTime } from './virtual-time.ts';
 
@@ -55,6 +56,8 @@ export interface MachineOptions {
   /** Returns the release that the next process runs, or undefined for the current build. */
   program(): NodeRelease | undefined;
   log(text: string): void;
+  /** The server that REPLICAOF connects to. */
+  readonly source?: SimRedis | undefined;
 }
 
 export class SimMachine {
@@ -123,7 +126,7 @@ export class SimMachine {
   }
 
   #create(system: System): Promise<Node> {
-    const { directives, sockets, transport } = this.#options;
+    const { directives, sockets, source, transport } = this.#options;
     const given = directives();
     const deps = { system, storage: this.disk };
     if (this.#program !== undefined) {
@@ -138,6 +141,7 @@ export class SimMachine {
       transport: transport(system, config.text('cluster-name')),
       ...createProcessDeps(this.#clients),
       pubsub: this.pubsub,
+      connectToSource: source && (() => source.connect(system.timers)),
     });
   }
 

@@ -2,6 +2,7 @@
  * A deterministic ring in one process: real nodes on simulated machines, connected by a simulated
  * network. It observes replication only through commands that any client could send.
  */
+
 import type { Deferred } from '../../lib/base/maybe-promise.ts';
 import type { System } from '../../lib/base/runtime/interfaces.ts';
 import { PeerTransport } from '../../lib/cluster/transport/peer-transport.ts';
@@ -12,6 +13,7 @@ import { ChaosTransport, type MessageFaultRates, noChaos } from './chaos-transpo
 import { type CommandArg, SimConnection } from './sim-connection.ts';
 import { type NodeRelease, SimMachine } from './sim-machine.ts';
 import { SimNetwork, type SimNetworkOptions } from './sim-network.ts';
+import type { SimRedis } from './sim-redis.ts';
 import { Trace } from './trace.ts';
 import { VirtualTime } from './virtual-time.ts';
 
@@ -29,6 +31,8 @@ export interface SimRingOptions {
    * Returns the release that a machine runs at its next start, or undefined for the current build.
    */
   program?(index: number): NodeRelease | undefined;
+  /** The server that REPLICAOF connects to. */
+  readonly source?: SimRedis | undefined;
 }
 
 const peerPort = 17_000;
@@ -337,6 +341,7 @@ export class SimRing {
       drift: this.#options.drifts?.[index] ?? 0,
       transport: (system, clusterName) => this.#transport(host, system, clusterName),
       sockets: () => this.network.sockets(host),
+      source: this.#options.source,
       program: () => this.#options.program?.(index),
       log: (text) => {
         this.trace.add(host, text);

@@ -12,6 +12,7 @@ import type { RingStatusReply } from './operator-commands.ts';
 import { describeError } from './requests.ts';
 import { randomStream, type SeededRandom } from './seeded-random.ts';
 import type { CommandArg } from './sim-connection.ts';
+import type { SimRedis } from './sim-redis.ts';
 import { SimRing } from './sim-ring.ts';
 import type { SimOutcome } from './simulate.ts';
 
@@ -60,6 +61,8 @@ export interface WorkloadRingOptions {
   readonly directives?: Readonly<Record<string, string>>;
   /** If false, hints are disabled and anti-entropy is blocked until all faults have ended. */
   readonly hasHints?: boolean;
+  /** The server that REPLICAOF connects to. */
+  readonly source?: SimRedis | undefined;
 }
 
 /**
@@ -79,12 +82,14 @@ export async function runWorkload(
     quorum = '3 2 2',
     hasHints = true,
     delayMs,
+    source,
     directives,
   }: WorkloadRingOptions = {},
 ): Promise<SimOutcome> {
   const random = randomStream(seed, name);
   const ring = new SimRing(seed, {
     nodes: members,
+    source,
     machines: members + 1,
     directives: {
       ...{ partitions: '8', quorum },

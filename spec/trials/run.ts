@@ -13,6 +13,7 @@
  *     --build NAME                        test a deliberately broken build (broken-builds.ts)
  *     --as-one-redis FAULT                run the linearizability trial `as-one-redis-FAULT`
  */
+
 import { exitWithUsageError, parseOptions } from '../support/script-options.ts';
 import { clusterClientsTrial } from './cluster-clients.ts';
 import { allFaults } from './faults/catalogue.ts';
@@ -23,6 +24,7 @@ import { jobTrials } from './jobs.ts';
 import { largeHashTrials } from './large-hash.ts';
 import { leaderboardTrials } from './leaderboard.ts';
 import { linearizabilityTrials } from './linearizability.ts';
+import { migrationTrials } from './migration.ts';
 import { soakTrial } from './months.ts';
 import { partitionTrial } from './partition.ts';
 import { rebuildTrial } from './refill.ts';
@@ -47,7 +49,7 @@ const trials: readonly Trial[] = [
     clusterClientsTrial,
   ],
   ...[soakTrial, ...steadyStateTrials, ...jobTrials, ...linearizabilityTrials],
-  ...[...largeHashTrials, ...leaderboardTrials],
+  ...[...largeHashTrials, ...leaderboardTrials, ...migrationTrials],
 ];
 /** Maps former trial names to the trials that replaced them. */
 const aliases: Readonly<Record<string, string>> = {

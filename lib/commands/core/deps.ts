@@ -18,6 +18,7 @@ import type { ContextCodec } from '../../model/causal/context.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import type { TransferPlan } from '../../model/ring/layout-changes.ts';
 import type { SlotMap } from '../../model/ring/slot-map.ts';
+import type { Reply } from '../../redis/resp/reply.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
 import type { KeyWaits } from '../../replication/transactions/key-waits.ts';
 import type { ScriptExchange } from '../../replication/transactions/script-exchange.ts';
@@ -165,7 +166,10 @@ export interface ConnectionsDeps {
 /** The files that commands keep in the data directory. */
 export interface DiskDeps {
   /** Files in the data directory, used for full dumps. */
-  readonly files: Pick<DataFiles, 'names' | 'readChunks' | 'create' | 'rename' | 'remove'>;
+  readonly files: Pick<
+    DataFiles,
+    'names' | 'readChunks' | 'create' | 'rename' | 'remove' | 'freeBytes'
+  >;
   readonly saves: SaveManager;
   readonly libraryNames: LibraryNameStore;
 }
@@ -201,6 +205,38 @@ export interface ServerDeps {
   shutdown(): void;
 }
 
+export interface LoadProgress {
+  /** 0 until the dump has been validated. */
+  totalKeys: number;
+  /** Keys that have been stored or skipped. */
+  processedKeys: number;
+}
+
+/** The arguments of DYN.REPLICAOF. */
+export interface ImportRequest {
+  readonly host: string;
+  readonly port: number;
+  readonly mayFlush: boolean;
+  readonly usesTls: boolean;
+  /** If both are empty, `masteruser` and `masterauth` apply. */
+  readonly user: string;
+  readonly password: string;
+}
+
+/** The ring's live import (commands/import/). */
+export interface ImportDeps {
+  readonly isActive: boolean;
+  /** The progress of this node's latest DYN.LOAD. */
+  fileProgress: LoadProgress;
+  follow(request: ImportRequest): Promise<'started' | 'unchanged'>;
+  /** Resolves once the ring accepts writes. */
+  end(): Promise<void>;
+  /** Fields that extend or replace those of a master in INFO replication. */
+  infoFields(): InfoFields;
+  /** The reply of ROLE while an import is active. */
+  role(): Reply | undefined;
+}
+
 /** The services available to command handlers, grouped by subject. */
 export interface CommandDeps {
   readonly system: System;
@@ -212,4 +248,6 @@ export interface CommandDeps {
   readonly disk: DiskDeps;
   readonly metrics: MetricsDeps;
   readonly server: ServerDeps;
+  /** Undefined on a node that cannot connect to other servers. */
+  readonly imports?: ImportDeps | undefined;
 }

@@ -14,7 +14,7 @@ export function redactPasswords(
   { fullName }: CommandMetadata,
   args: readonly Buffer[],
 ): readonly Buffer[] {
-  const visibleCount = { auth: 1, 'acl|setuser': 2 }[fullName];
+  const visibleCount = { auth: 1, 'acl|setuser': 2, 'dyn.replicaof': 3 }[fullName];
   if (visibleCount !== undefined)
     return args.map((argument, at) => (at < visibleCount ? argument : redacted));
   if (fullName === 'config|set') {

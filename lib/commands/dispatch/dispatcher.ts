@@ -33,6 +33,7 @@ import type { CommandDeps } from '../core/deps.ts';
 import type { Dispatch } from '../core/dispatch.ts';
 import { Diagnostics } from '../diagnostics/diagnostics.ts';
 import { type CommandCounters, Statistics } from '../diagnostics/statistics.ts';
+import { withReplayCommands } from '../import/stream-commands.ts';
 import { commandPolicy } from '../keyspace/sloppy-commands.ts';
 import type { CommandMetadata } from '../metadata/command-metadata.ts';
 import { largeRequestArguments, type PipelineOverlap } from '../metadata/command-metadata.ts';
@@ -91,6 +92,7 @@ export class Dispatcher implements Dispatch {
   readonly functions: FunctionCache;
   readonly notifier: KeyspaceNotifier;
   readonly diagnostics: Diagnostics;
+  #replayCommands: CommandIndex | undefined;
   #lastCall: CommandContext | undefined;
 
   constructor(
@@ -187,12 +189,20 @@ export class Dispatcher implements Dispatch {
       body,
       traits,
       deadlineMs,
+      this.#getReplayCommands,
     );
   }
 
   get commandCounters(): readonly CommandCounters[] {
     return this.#commands.all.map(({ counters }) => counters);
   }
+  readonly #getReplayCommands = (): CommandIndex => {
+    this.#replayCommands ??= new CommandIndex(
+      withReplayCommands(this.#canonicalCommands),
+      new Statistics(),
+    );
+    return this.#replayCommands;
+  };
 
   /** Collects the values for the metrics endpoint. */
   measure(): MaybePromise<CommandMetrics> {

@@ -8,16 +8,19 @@ import { clusterCommands } from '../cluster/cluster.ts';
 import { clientCommands } from '../connection/client-commands.ts';
 import { connectionCommands } from '../connection/connection-commands.ts';
 import type { Command } from '../core/command.ts';
+import { isEmptyCommand } from '../dump/dataset.ts';
 import { dumpCommands } from '../dump/dump-commands.ts';
 import { loadCommand } from '../dump/loading.ts';
 import { savingCommands } from '../dump/saving.ts';
 import { shutdownCommand } from '../dump/shutdown.ts';
 import { syncCommands } from '../dump/sync.ts';
+import { uploadCommand } from '../dump/uploads.ts';
 import { dynCommands } from '../dynamo/dyn.ts';
 import { keyCommands } from '../generic/keys.ts';
 import { geoCommands } from '../geo/geo.ts';
 import { hashCommands } from '../hash/hashes.ts';
 import { hyperloglogCommands } from '../hyperloglog/hyperloglog.ts';
+import { replicaOfCommands } from '../import/replicaof.ts';
 import { listCommands } from '../list/lists.ts';
 import { pubsubCommands } from '../pubsub/pubsub-commands.ts';
 import { functionCommands } from '../scripting/functions.ts';
@@ -54,6 +57,7 @@ export const commandTable: readonly Command[] = [
   ...scriptCommands,
   ...functionCommands,
   ...serverCommands,
+  ...replicaOfCommands,
   ...savingCommands,
   ...syncCommands,
   shutdownCommand,
@@ -64,4 +68,6 @@ export const commandTable: readonly Command[] = [
   ...commandCommands,
   ...dynCommands,
   loadCommand,
+  uploadCommand,
+  isEmptyCommand,
 ];

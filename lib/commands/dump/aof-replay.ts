@@ -195,7 +195,7 @@ class Replay {
   }
 }
 
-function isDataCommand({ mayWrite, fullName, row }: CommandEntry): boolean {
+export function isDataCommand({ mayWrite, fullName, row }: CommandEntry): boolean {
   if (row.group === 'dynamo' || row.flags.includes('admin')) return false;
   return mayWrite || row.flags.includes('readonly') || statefulCommands.has(fullName);
 }

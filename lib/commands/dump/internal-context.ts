@@ -4,7 +4,7 @@
  */
 
 import { defaultPolicy } from '../../replication/coordinator/common/quorum-policy.ts';
-import type { CommandContext } from '../core/command.ts';
+import type { Command, CommandContext } from '../core/command.ts';
 import { CommandIndex } from '../core/command.ts';
 import { Diagnostics } from '../diagnostics/diagnostics.ts';
 import { Statistics } from '../diagnostics/statistics.ts';
@@ -14,10 +14,12 @@ import { Session } from '../session/session.ts';
  * Returns a context with its own session, statistics and diagnostics, outside any enclosing
  * transaction.
  */
-export function createInternalContext(call: CommandContext): CommandContext {
+export function createInternalContext(
+  call: CommandContext,
+  rows: readonly Command[] = call.canonicalCommands.entries.map(({ row }) => row),
+): CommandContext {
   const { deps } = call;
   const statistics = new Statistics();
-  const rows = call.canonicalCommands.entries.map(({ row }) => row);
   const commands = new CommandIndex(rows, statistics);
   return {
     ...call,
@@ -42,7 +44,15 @@ export function createInternalContext(call: CommandContext): CommandContext {
  * concurrently.
  */
 export function withNewSession(call: CommandContext, db: number): CommandContext {
-  return { ...call, session: createSession(call, db) };
+  const session = createSession(call, db);
+  if (call.session.isReplaying) {
+    // Each replayed command must see the earlier ones, whatever the configured quorums are.
+    const { n, w } = call.coordinator.quorum(db);
+    session.isReplaying = true;
+    session.w = Math.max(w, Math.floor(n / 2) + 1);
+    session.r = call.session.r ?? n - session.w + 1;
+  }
+  return { ...call, session };
 }
 
 function createSession({ deps }: CommandContext, db: number): Session {

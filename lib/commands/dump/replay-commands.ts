@@ -35,12 +35,7 @@ export function addNewerCommands(table: ReplayTable): void {
     table.add(name, -2, (call, args) => del(call, buildRequest('del', argument(args, 1))));
   }
   table.add('msetex', -4, async (call, args) => {
-    const end =
-      2 + 2 * parseIntegerInRange(argument(args, 1), 1, (args.length - 2) / 2, syntaxError);
-    const expiry = args.slice(end).filter((word) => !/^[nx]x$/.test(toKeyword(word)));
-    for (let at = 2; at < end; at += 2) {
-      await set(call, [...buildRequest('set'), ...args.slice(at, at + 2), ...expiry]);
-    }
+    for (const request of splitMsetex(args)) await set(call, request);
     return ok;
   });
   table.wrap('bitop', (original) => (call, args) => {
@@ -60,6 +55,15 @@ export function addNewerCommands(table: ReplayTable): void {
   );
   // TRIMSLOTS RANGES count first last [first last ...]
   table.add('trimslots', -5, (call, args) => deleteSlots(call, args.slice(3)));
+}
+
+/** Converts MSETEX to a SET for each key. */
+export function splitMsetex(args: Args): readonly Args[] {
+  const length = parseIntegerInRange(argument(args, 1), 1, (args.length - 2) / 2, syntaxError);
+  const expiry = args.slice(2 + 2 * length).filter((word) => !/^[nx]x$/.test(toKeyword(word)));
+  return Array.from({ length }, (_, at) =>
+    buildRequest('set', ...args.slice(2 + 2 * at, 4 + 2 * at), ...expiry),
+  );
 }
 
 /** Redis logs PFCOUNT because it caches the result in bytes 8 to 15 of the value. */

@@ -3,6 +3,7 @@
  * so a field that has an expiry time gets a companion field under a marker prefix. A hash is
  * reported as unsupported only if it still has a companion field at the end of the log.
  */
+
 import { mapKey } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { ok } from '../../redis/resp/reply.ts';
@@ -82,7 +83,7 @@ function onFields(step: number, change: FieldChange, read: (args: Args) => Field
 }
 
 /** Options may precede or follow `FIELDS count ...`. */
-function readFields(args: Args, step: number): FieldRequest {
+export function readFields(args: Args, step: number): FieldRequest {
   const start = 2 + args.findIndex((word, at) => at > 1 && toKeyword(word) === 'fields');
   if (start < 2 || start >= args.length) throw new RedisError(syntaxError);
   const count = parseIntegerInRange(

@@ -1,9 +1,11 @@
 /** Reads the files of a dump or an AOF as one sequence of keys and commands. */
+
 import { CodecError } from '../../base/byte-reader.ts';
 import { StoreError } from '../../base/errors.ts';
 import { AofReader, type LoggedCommand, startsCommandLog } from '../../redis/rdb/aof-reader.ts';
 import { DumpFileReader, type DumpPart } from '../../redis/rdb/dump-file.ts';
 import type { CommandDeps } from '../core/deps.ts';
+import { isTemporaryFile } from './temporary-file.ts';
 
 /** The files cannot be loaded. Raised before anything is stored. */
 export class LoadError extends Error {}
@@ -28,7 +30,11 @@ export async function* readSource(
   { format, paths }: Source,
 ): AsyncGenerator<SourcePart> {
   for (const path of paths) {
-    const mayBeTruncated = path === paths.at(-1) && settings.number('aof-load-truncated') === 1;
+    // A crash can truncate an AOF in dir, but a file that was sent here must be whole.
+    const mayBeTruncated =
+      path === paths.at(-1) &&
+      !isTemporaryFile(path) &&
+      settings.number('aof-load-truncated') === 1;
     const parser = new FileParser(path, format);
     try {
       for await (const piece of disk.files.readChunks(path, pieceBytes)) yield* parser.take(piece);
@@ -42,7 +48,8 @@ export async function* readSource(
 /** Turns a read or parse failure into a LoadError that names the file. */
 export function fileError(path: string, error: unknown): unknown {
   const isExpected = error instanceof CodecError || error instanceof StoreError;
-  return isExpected ? new LoadError(`${error.message} (in ${JSON.stringify(path)})`) : error;
+  const place = isTemporaryFile(path) ? '' : ` (in ${JSON.stringify(path)})`;
+  return isExpected ? new LoadError(error.message + place) : error;
 }
 
 /** One file: an RDB section, commands, or both. The content decides, not the file name. */

@@ -3,6 +3,7 @@
  * the dump was created after the last write to the AOF. When neither can be shown to hold the
  * newer data, the operator must choose.
  */
+
 import { CodecError } from '../../base/byte-reader.ts';
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -41,7 +42,7 @@ export async function selectSource(deps: SourceDeps, choice: SourceChoice): Prom
   if (path === undefined) return onlyDump(deps, dump);
   const aof: Source = { ...(await sourceAt(deps, path)), format: 'aof' };
   if (choice === 'aof' || path === dump || (await entryAt(deps, dump)) === undefined) return aof;
-  const header = await readHeader(deps, dump, headerBytes);
+  const header = await readHeader(deps, dump);
   const isOwn = isOwnDumpFile(header);
   if (!isOwn && (await endsBefore(deps, aof, createdAtMs(header)))) return sourceAt(deps, dump);
   // A dump of this server, or an AOF under another name, may be an unrelated data set. An empty
@@ -57,8 +58,7 @@ export async function selectSource(deps: SourceDeps, choice: SourceChoice): Prom
 async function onlyDump(deps: SourceDeps, dump: string): Promise<Source> {
   const source = await sourceAt(deps, dump);
   const kept = (await list(deps, '')).find(({ name }) => name.startsWith(`${dump}.kept-`));
-  if (kept === undefined || !isOwnDumpFile(await readHeader(deps, dump, headerBytes)))
-    return source;
+  if (kept === undefined || !isOwnDumpFile(await readHeader(deps, dump))) return source;
   if (!(await isEmpty(deps, source))) return source;
   throw new LoadError(
     `${JSON.stringify(dump)} is empty, and an earlier dump was kept as ` +
@@ -78,8 +78,7 @@ async function endsBefore(deps: SourceDeps, { paths }: Source, atMs = 0): Promis
     modifiedAtMs = Math.max(modifiedAtMs, (await entryAt(deps, path))?.modifiedAtMs ?? atMs);
   }
   // Some archivers reset modification times. A file cannot be older than its own preamble.
-  const startedAtMs =
-    createdAtMs(await readHeader(deps, paths[0] ?? '', headerBytes)) ?? earliestAofMs;
+  const startedAtMs = createdAtMs(await readHeader(deps, paths[0] ?? '')) ?? earliestAofMs;
   const latestMs = modifiedAtMs + forkMarginMs;
   return startedAtMs <= latestMs && latestMs < atMs;
 }
@@ -174,7 +173,11 @@ async function list(
   }
 }
 
-async function readHeader({ disk }: SourceDeps, path: string, bytes: number): Promise<Buffer> {
+export async function readHeader(
+  { disk }: Pick<CommandDeps, 'disk'>,
+  path: string,
+  bytes: number = headerBytes,
+): Promise<Buffer> {
   try {
     for await (const piece of disk.files.readChunks(path, bytes)) return piece;
     return emptyBytes;

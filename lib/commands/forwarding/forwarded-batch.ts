@@ -13,6 +13,7 @@
  *   flags     1: the receiver may run only a prefix of the batch; the sender counts it
  *             2: the receiver runs the whole batch; the sender counts it
  *             4 (added to the above): report the keys that were read
+ *             8 (added to the above): the commands come from a live import
  *   reply     the reply of EXEC (redis/resp/reply-codec.ts)
  *             | with flag 4: varint count | each key that was read
  *             | the label of each unacknowledged pop (replication/transactions/unacked-pops.ts)
@@ -40,6 +41,7 @@ import type { WatchedKey } from '../session/session.ts';
 const initialBufferBytes = 128;
 const batchModes = { mayStop: 1, isCounted: 2 } as const;
 const reportsReadsFlag = 4;
+const replayFlag = 8;
 
 export interface Batch {
   readonly watched: readonly WatchedKey[];
@@ -64,6 +66,7 @@ interface ForwardedBatch extends Batch {
   readonly w: number | undefined;
   /** If true, the reply lists the keys that were read (see `writeReadKeys`). */
   readonly reportsReads?: boolean;
+  readonly isReplaying?: boolean;
 }
 
 /** The remote form of a batch of commands. */
@@ -83,7 +86,7 @@ export class RemoteBatch<T> implements RemoteTransaction<T> {
   encode(result: PromiseLike<unknown>): Buffer {
     const call = this.#call;
     const { canonicalCommands, notifier, scripts, session } = call;
-    const { db, r, w } = session;
+    const { db, r, w, isReplaying } = session;
     const batch = this.#batch();
     const { watched, commands, mayStop, isCounted } = batch;
     const rules = rulesForScripts(call, batch);
@@ -94,7 +97,18 @@ export class RemoteBatch<T> implements RemoteTransaction<T> {
       if (entry?.row.takesScriptSource) scripts.addForwarded(argument(args, 1));
       if (entry?.mayWrite) for (const key of entry.keysOf(args)) recordWriteForWait(call, db, key);
     }
-    return encodeBatch({ watched, commands, mayStop, db, r, w, isCounted, rules, reportsReads });
+    return encodeBatch({
+      watched,
+      commands,
+      mayStop,
+      db,
+      r,
+      w,
+      isCounted,
+      rules,
+      reportsReads,
+      isReplaying,
+    });
   }
 
   /** Throws if the batch as a whole has failed. */
@@ -174,7 +188,8 @@ export function encodeBatch(batch: ForwardedBatch): Buffer {
   }
   const mode =
     mayStop === true ? batchModes.mayStop : isCounted === true ? batchModes.isCounted : 0;
-  const flags = batch.reportsReads === true ? mode | reportsReadsFlag : mode;
+  const flags =
+    mode | (batch.reportsReads ? reportsReadsFlag : 0) | (batch.isReplaying ? replayFlag : 0);
   if (flags > 0 || rules !== undefined) writer.byte(flags);
   if (rules !== undefined) writer.lengthPrefixed(Buffer.from(rules, 'latin1'));
   return writer.finish();
@@ -195,11 +210,12 @@ export function decodeBatch(source: Buffer): ForwardedBatch {
     }));
     const commands = readList(reader, () => readList(reader, text));
     const flags = reader.isAtEnd ? 0 : reader.byte();
-    const mode = flags & ~reportsReadsFlag;
+    const mode = flags & ~(reportsReadsFlag | replayFlag);
     const rules = reader.isAtEnd ? undefined : text().toString('latin1');
     reader.expectEnd();
     const mayStop = mode === batchModes.mayStop;
     const batch = { db, r, w, watched, commands, mayStop, isCounted: mode > 0, rules };
+    if ((flags & replayFlag) !== 0) return { ...batch, isReplaying: true };
     return flags === mode ? batch : { ...batch, reportsReads: true };
   } catch (error) {
     if (!(error instanceof CodecError)) throw error;

@@ -70,6 +70,13 @@ export const errorPrefixes: readonly ErrorPrefix[] = [
     libraries: 'go-redis and redis-py retry the pipeline; ioredis waits before sending.',
   },
   {
+    code: 'READONLY',
+    text: '...',
+    meaning:
+      'The ring is following a Redis server, and rejects all writes until `REPLICAOF NO ONE`.',
+    libraries: 'go-redis retries the pipeline; Sentinel clients look up the master again.',
+  },
+  {
     code: 'BADCONTEXT',
     text: '...',
     meaning: 'The context is malformed or belongs to another key. Nothing was written.',

@@ -177,7 +177,7 @@ function statsFields({ deps, statistics, notifier }: CommandContext): InfoFields
 }
 
 function replicationFields({ deps }: CommandContext): InfoFields {
-  return [
+  const asMaster: InfoFields = [
     ['role', 'master'],
     ['connected_slaves', 0],
     ['master_replid', deps.server.runId],
@@ -186,6 +186,7 @@ function replicationFields({ deps }: CommandContext): InfoFields {
     ['second_repl_offset', -1],
     ['repl_backlog_active', 0],
   ];
+  return [...new Map([...asMaster, ...(deps.imports?.infoFields() ?? [])])];
 }
 
 function cpuFields({ deps }: CommandContext): InfoFields {

@@ -1,4 +1,4 @@
-/** Server commands: INFO, TIME, ROLE, DEBUG SLEEP and REPLICAOF NO ONE. */
+/** Server commands: INFO, TIME, ROLE and DEBUG SLEEP. */
 
 import { RedisError } from '../../base/errors.ts';
 import { Deferred, type MaybePromise } from '../../base/maybe-promise.ts';
@@ -44,18 +44,6 @@ function debug({ session, deps }: CommandContext, args: readonly Buffer[]): Mayb
 
 const maxSleepSeconds = 86_400;
 
-/**
- * Accepts REPLICAOF NO ONE as a no-op. Admin scripts use it to promote a server, and every node is
- * already a master.
- */
-function replicaOf(_: CommandContext, [, host, port]: readonly Buffer[]): Reply {
-  if (isKeyword(host, 'no') && isKeyword(port, 'one')) return new SimpleString('OK');
-  throw new RedisError(
-    'ERR master-replica replication is not supported; to join a ring, configure seeds ' +
-      'HOST:PEERPORT',
-  );
-}
-
 const common = { group: 'server' } as const;
 
 /** Clients call MODULE LIST for feature detection. */
@@ -72,15 +60,6 @@ const moduleSubcommands: readonly Command[] = [
   },
   helpSubcommand('server', '5.0.0'),
 ];
-
-const replication: Omit<Command, 'name' | 'since'> = {
-  ...common,
-  arity: 3,
-  flags: ['admin', 'noscript', 'stale', 'no_async_loading'],
-  summary: 'Accepted for compatibility; every node is already a master',
-  syntax: 'NO ONE',
-  handler: replicaOf,
-};
 
 export const serverCommands: readonly Command[] = [
   {
@@ -111,7 +90,9 @@ export const serverCommands: readonly Command[] = [
     since: '2.8.12',
     summary: 'Return the role of the instance in the context of replication',
     syntax: '',
-    handler: (call) => (isOnReplicaPort(call) ? replicaPortRole(call) : ['master', 0, []]),
+    handler: (call) =>
+      call.deps.imports?.role() ??
+      (isOnReplicaPort(call) ? replicaPortRole(call) : ['master', 0, []]),
   },
   {
     ...common,
@@ -133,8 +114,6 @@ export const serverCommands: readonly Command[] = [
     syntax: '',
     subcommands: moduleSubcommands,
   },
-  { ...replication, name: 'replicaof', since: '5.0.0' },
-  { ...replication, name: 'slaveof', since: '1.0.0' },
   {
     ...common,
     name: 'bgrewriteaof',

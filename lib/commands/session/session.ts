@@ -144,6 +144,8 @@ export class Session implements PopRecipient {
   isRemote = false;
   /** See `PopRecipient`. */
   defersDelivery = false;
+  /** True for the commands of a live import, which may be newer than those that clients have. */
+  isReplaying = false;
   /**
    * True if the forwarding node handles statistics, the slow log and MONITOR for these commands.
    */

@@ -19,9 +19,10 @@ export function runForwardedBatch(
   body: Buffer,
   traits: TransactionTraits | undefined,
   deadlineMs: number | undefined,
+  replayCommands: () => CommandIndex,
 ): MaybePromise<Buffer> {
   const { canonicalCommands, deps, session } = call;
-  const { db, r, w, watched, commands, isCounted, mayStop, reportsReads, rules } =
+  const { db, r, w, watched, commands, isCounted, mayStop, reportsReads, rules, isReplaying } =
     decodeBatch(body);
   session.db = db;
   session.r = r;
@@ -30,7 +31,9 @@ export function runForwardedBatch(
   session.isCountedByOrigin = isCounted === true;
   if (reportsReads === true) session.caching = collectingReads();
   if (rules !== undefined) session.user = deps.connections.users.remoteUser(rules);
-  const queue = commands.map((args) => queuedCommand(canonicalCommands, args));
+  session.isReplaying = isReplaying === true;
+  const table = session.isReplaying ? replayCommands() : canonicalCommands;
+  const queue = commands.map((args) => queuedCommand(table, args));
   const respond = (reply: Reply): MaybePromise<Buffer> => {
     const published = deps.connections.pubsub.settled();
     if (!isPromise(published)) return encodeResponse(call, reply);

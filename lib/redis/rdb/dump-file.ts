@@ -13,6 +13,7 @@
  *
  * Files are written in the Redis 7.0 format. See dump.ts for the versions that can be read.
  */
+
 import { CodecError } from '../../base/byte-reader.ts';
 import { emptyBytes, maxU48 } from '../../base/bytes.ts';
 import { Crc64 } from './crc64.ts';
@@ -142,12 +143,18 @@ export function isOwnDumpFile(header: Buffer): boolean {
 
 /** The creation time in the first bytes of a file, rounded down to a second, if it has one. */
 export function createdAtMs(header: Buffer): number | undefined {
+  const seconds = readAuxField(header, 'ctime');
+  return seconds === undefined ? undefined : Number(seconds) * 1000;
+}
+
+/** Finds an auxiliary field in the first bytes of a file. */
+export function readAuxField(header: Buffer, field: string): string | undefined {
   if (!isDumpFile(header)) return undefined;
   const reader = new RdbReader(header, header.length, rdbHeaderBytes);
   try {
     while (reader.byte() === codes.aux) {
       const [name, value] = [reader.text(), reader.text()];
-      if (name === 'ctime') return Number(value) * 1000;
+      if (name === field) return value;
     }
   } catch (error) {
     if (!(error instanceof CodecError)) throw error;

@@ -1,7 +1,13 @@
+import { importCommands } from './import.ts';
 import { ringCommands } from './ring.ts';
 import { statusCommands } from './status.ts';
 import type { ToolCommand } from './tool.ts';
 import { verifyCommand } from './verify.ts';
 
 /** In the order of `--help`. launch/invocation.ts must list the names too. */
-export const toolCommands: readonly ToolCommand[] = [statusCommands, ringCommands, verifyCommand];
+export const toolCommands: readonly ToolCommand[] = [
+  statusCommands,
+  ringCommands,
+  importCommands,
+  verifyCommand,
+];

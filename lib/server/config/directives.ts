@@ -7,6 +7,7 @@
 
 import { backupDirectives } from './backup-directives.ts';
 import { clusterDirectives } from './cluster-directives.ts';
+import { importDirectives } from './import-directives.ts';
 import { renameCommandValue } from './rename-command.ts';
 import { sentinelDirectives } from './sentinel-directives.ts';
 import { tlsDirectives } from './tls-directives.ts';
@@ -404,6 +405,7 @@ export const directives: readonly SupportedDirective[] = [
     ...words,
     summary: 'Addresses to listen on for other nodes; defaults to bind.',
   },
+  ...importDirectives,
   ...clusterDirectives,
   {
     name: 'peer-secret',

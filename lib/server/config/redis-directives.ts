@@ -157,7 +157,6 @@ export const ignoredDirectives: readonly Directive[] = [
     'repl-diskless-sync-delay': '5',
     'repl-diskless-sync-max-replicas': '0',
     'repl-ping-replica-period repl-ping-slave-period': '10',
-    'repl-timeout': '60',
     'replica-announce-port slave-announce-port': '0',
     'replica-priority slave-priority': '100',
     'replica-weighting-factor': '2',
@@ -196,8 +195,6 @@ export const ignoredDirectives: readonly Directive[] = [
     'ignore-warnings': '',
     'log-format': 'legacy',
     'log-timestamp-format': 'legacy',
-    'masterauth primaryauth': '',
-    'masteruser primaryuser': '',
     'oom-score-adj': 'no',
     'proc-title-template': '{title} {listen-addr} {server-mode}',
     'propagation-error-behavior': 'ignore',
@@ -250,7 +247,6 @@ const present: DirectiveValueType = { ...words, parse: (list) => list.join(' ') 
 
 const multiMasterAdvice =
   'every node of a ring accepts writes; join a ring with seeds HOST:PEERPORT';
-const noPeerTls = 'use tls-cluster to encrypt the connections between nodes';
 const settable = { mutable: true } as const;
 
 export const unsupportedDirectives: readonly UnsupportedDirective[] = [
@@ -275,7 +271,7 @@ export const unsupportedDirectives: readonly UnsupportedDirective[] = [
     aliases: ['slaveof'],
     default: '',
     ...master,
-    advice: 'there are no masters and replicas: join a ring with seeds HOST:PEERPORT',
+    advice: 'join a ring with seeds HOST:PEERPORT, or import from Redis with the REPLICAOF command',
   },
   { name: 'active-replica', default: 'no', ...yesNo, advice: multiMasterAdvice },
   { name: 'multi-master', default: 'no', ...yesNo, advice: multiMasterAdvice },
@@ -299,7 +295,6 @@ export const unsupportedDirectives: readonly UnsupportedDirective[] = [
     ...yesNo,
     advice: 'log to standard output, which systemd captures, or set logfile',
   },
-  { name: 'tls-replication', default: 'no', ...settable, ...yesNo, advice: noPeerTls },
   {
     name: 'unixsocketgroup',
     default: '',

@@ -38,7 +38,7 @@ export function watchTlsConfig(config: Config, onChange: () => void): void {
 
 /**
  * Reads the certificate, key and CA files. Throws a `ConfigError` if they are missing or invalid.
- * `requiredBy` is the directive that needs them.
+ * `requiredBy` is the directive that needs them. Only an import can do without a certificate.
  */
 export function loadTlsOptions(config: TlsSettings, requiredBy = 'tls-port'): TlsOptions {
   const text = (name: string): string => config.text(name);
@@ -70,14 +70,17 @@ export function loadTlsOptions(config: TlsSettings, requiredBy = 'tls-port'): Tl
     );
   }
   const accepted = text('tls-protocols').split(' ') as SecureVersion[];
-  const [cert, key] = [readRequired('tls-cert-file'), readRequired('tls-key-file')];
+  const cert =
+    requiredBy === 'tls-replication' ? read('tls-cert-file') : readRequired('tls-cert-file');
   const options: TlsOptions = {
     cert,
     // Decrypted here because a TLS context accepts only passphrases in UTF-8.
-    key: loadPrivateKey(cert, key, text('tls-key-file-pass')).export({
-      type: 'pkcs8',
-      format: 'pem',
-    }),
+    key:
+      cert &&
+      loadPrivateKey(cert, readRequired('tls-key-file'), text('tls-key-file-pass')).export({
+        type: 'pkcs8',
+        format: 'pem',
+      }),
     secureOptions: secureOptions(accepted, text('tls-session-caching') === 'yes'),
     sessionTimeout: Number(text('tls-session-cache-timeout')),
     ciphers: buildCipherList(text('tls-ciphersuites'), text('tls-ciphers')),
@@ -120,6 +123,18 @@ export function loadOutgoingTlsOptions(config: TlsSettings, requiredBy: string):
   } catch (error) {
     throw error instanceof ConfigError ? new ConfigError(rename(error.message)) : error;
   }
+}
+
+/**
+ * Returns the options for the link to an import's source. As in Redis, any certificate from the
+ * configured CA is accepted. Without one, the host name must be certified by a public CA.
+ */
+export function loadSourceTlsOptions(config: TlsSettings): ConnectionOptions {
+  if (config.text('tls-ca-cert-file') === '' && config.text('tls-ca-cert-dir') === '') return {};
+  return {
+    ...loadOutgoingTlsOptions(config, 'tls-replication'),
+    checkServerIdentity: () => undefined,
+  };
 }
 
 /**

@@ -28,7 +28,7 @@ import {
   resolveDataDirectory,
   resolveDirectivePath,
 } from '../config/data-directory.ts';
-import { loadTlsOptions, watchTlsConfig } from '../config/tls-options.ts';
+import { loadSourceTlsOptions, loadTlsOptions, watchTlsConfig } from '../config/tls-options.ts';
 import { openAclFile } from '../config/users-file.ts';
 import type { Node } from '../node/node.ts';
 import { openBackupLocation } from './backup-location.ts';
@@ -36,6 +36,7 @@ import { Monitoring } from './monitoring.ts';
 import { PeerNetwork } from './peer-network.ts';
 import { ScratchNodes } from './scratch-nodes.ts';
 import { SentinelEndpoint } from './sentinel-endpoint.ts';
+import { connectToSource } from './source-socket.ts';
 import { capCacheBytes, capMaxclients } from './system-limits.ts';
 
 /**
@@ -131,6 +132,11 @@ export async function launch(
       transport,
       clients,
       traffic: clients,
+      connectToSource: (host, sourcePort, usesTls) =>
+        connectToSource(
+          { host, port: sourcePort },
+          usesTls ? loadSourceTlsOptions(config) : undefined,
+        ),
       pubsub,
       users,
       version,

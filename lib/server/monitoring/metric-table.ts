@@ -5,6 +5,7 @@
 
 import { alertableErrors, type CommandCounters } from '../../commands/diagnostics/statistics.ts';
 import type { StoreState } from '../../storage/engine/store.ts';
+import { importMetrics } from './import-metrics.ts';
 import {
   counter,
   gauge,
@@ -286,6 +287,7 @@ export const metricGroups: readonly MetricGroup[] = [
       ),
     ],
   },
+  { title: 'Import', metrics: importMetrics },
   {
     title: 'Replication',
     metrics: [

@@ -15,6 +15,7 @@ import type {
   RingChanges as Changes,
   CommandDeps,
   ConnectionsDeps,
+  ImportDeps,
   ServerDeps,
 } from '../../commands/core/deps.ts';
 import { Dispatcher } from '../../commands/dispatch/dispatcher.ts';
@@ -47,6 +48,11 @@ import type { RingReporter } from './ring-reporter.ts';
  */
 const maxConcurrentReconciliations = 32;
 
+const readOnly = {
+  scope: 'writes',
+  text: "READONLY You can't write against a read only replica.",
+} as const;
+
 type InfoSources = Parameters<typeof dynamoInfoFields>[0] &
   Parameters<typeof persistenceInfoFields>[0];
 
@@ -68,6 +74,7 @@ type Components = InfoSources & {
   readonly topology: Topology;
   readonly coordination: Coordination;
   readonly readiness: Readiness;
+  readonly imports: ImportDeps | undefined;
   readonly reporter: RingReporter;
 };
 
@@ -131,11 +138,12 @@ function createCommandDeps(
   saves: SaveManager,
 ): CommandDeps {
   const { system, config, longWaits, topology, coordination, readiness, sweeper } = components;
-  const { counts, losses, ringClock, founding } = components;
+  const { counts, losses, ringClock, founding, imports } = components;
   const { operations, servingGuard } = coordination;
   return {
     system,
     settings: config,
+    imports,
     keyspace: {
       transactions: operations.transactions,
       waits: operations.waits,
@@ -162,7 +170,8 @@ function createCommandDeps(
     },
     health: {
       heartbeat: () => coordination.heartbeat(),
-      refusal: () => founding.refusal ?? servingGuard.current,
+      refusal: () =>
+        founding.refusal ?? servingGuard.current ?? (imports?.isActive ? readOnly : undefined),
       diskFullError: coordination.fullDisks.refusal.bind(coordination.fullDisks),
       outage: () => readiness.outage,
       stalledSince: (sinceMs) => coordination.stalledSince(sinceMs),

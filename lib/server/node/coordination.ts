@@ -213,18 +213,7 @@ export class Coordination {
   }
 
   /** The members' shared capabilities and their reachability. */
-  get members(): Pick<
-    RingView,
-    | 'active'
-    | 'allSupport'
-    | 'requireAll'
-    | 'outdated'
-    | 'onChange'
-    | 'acceptsWrites'
-    | 'supports'
-    | 'numberOf'
-    | 'countUp'
-  > {
+  get members(): RingView {
     return this.#components.ring;
   }
 

@@ -10,6 +10,7 @@ import { AdmissionController } from '../../base/runtime/admission-controller.ts'
 import type { System } from '../../base/runtime/interfaces.ts';
 import { WaitTracker } from '../../base/runtime/wait-tracker.ts';
 import { hasCapability, loadCommonCapabilities } from '../../cluster/leadership/capabilities.ts';
+import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { MemberAddresses } from '../../cluster/membership/addresses.ts';
 import { IdentityError } from '../../cluster/membership/identity.ts';
 import type { MemberConnector } from '../../cluster/membership/member-connector.ts';
@@ -34,6 +35,8 @@ import { backupChunks } from '../../commands/dump/saving.ts';
 import type { BackupLocation } from '../../commands/dump-files/backup-directory.ts';
 import type { BackupSchedule } from '../../commands/dump-files/backup-schedule.ts';
 import { SaveManager } from '../../commands/dump-files/saves.ts';
+import { ImportStore } from '../../commands/import/import-store.ts';
+import { type ConnectToSource, LiveImport } from '../../commands/import/live-import.ts';
 import type { LibraryNameStore } from '../../commands/script-cache/function-cache.ts';
 import type { Clients, TrafficCounters } from '../../commands/session/clients.ts';
 import type { UserRegistry } from '../../commands/session/users.ts';
@@ -108,6 +111,7 @@ interface NodeComponents {
   readonly readiness: Readiness;
   readonly backups: BackupSchedule | undefined;
   readonly election: MasterElection | undefined;
+  readonly imports: LiveImport | undefined;
   readonly reporter: RingReporter;
 }
 
@@ -122,6 +126,8 @@ export interface NodeDeps {
   readonly pubsub: PubSub;
   readonly users: UserRegistry;
   readonly aof?: AofSupport;
+  /** Opens the link of a live import. Without it, the node takes no part in imports. */
+  readonly connectToSource?: ConnectToSource | undefined;
   /** Replaces the standard command table. */
   readonly commands?: readonly Command[];
   readonly version: string;
@@ -186,6 +192,7 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
   const joinedRing = await establishRing({ founding, store, transport }, isReady, report, config);
   const { topology } = joinedRing;
   const { databases, ringKey } = topology.identity;
+  const createImports = await prepareImports(deps, ringKey);
   trees.init(ringKey, !topology.isSingleNode);
   const treeFiles = { files: storage.files, crc32: system.hashes.crc32, log: system.log };
   await restoreMerkleTrees(
@@ -235,7 +242,16 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
   const reporter = new RingReporter({ ...localComponents, coordination, readiness });
   const backups = await openBackupSchedule(localComponents, readiness);
   const election = createMasterElection({ ...localComponents, coordination, readiness });
-  const components = { ...localComponents, coordination, readiness, election, backups, reporter };
+  const imports = createImports?.(coordination.members);
+  const components = {
+    ...localComponents,
+    imports,
+    coordination,
+    readiness,
+    election,
+    backups,
+    reporter,
+  };
   const dispatch = createDispatcher(components, deps, saves);
   assignClientIdRange(deps.clients, topology);
   const activity = createRingActivity(components, dispatch);
@@ -279,6 +295,7 @@ async function start(
     dispatch,
   );
   components.backups?.start((id) => backupChunks(dispatch.backgroundContext('backup'), id));
+  await components.imports?.start(dispatch.backgroundContext('import'));
   components.reporter.phase = 'running';
 }
 
@@ -313,7 +330,11 @@ async function stop(components: NodeComponents, treeFiles: TreeFileDeps): Promis
   const { founding, background, sweeper, coordination, transport } = components;
   const { store, trees, replica, clock } = components;
   components.reporter.phase = 'stopping';
-  await Promise.all([components.election?.stop(), components.backups?.stop()]);
+  await Promise.all([
+    components.election?.stop(),
+    components.backups?.stop(),
+    components.imports?.stop(),
+  ]);
   founding.stop();
   background.stop();
   await sweeper.stop();
@@ -404,4 +425,26 @@ function recordCacheBytes(config: Config): number {
 function appendfsyncOf(config: Config): Appendfsync {
   const text = config.text('appendfsync');
   return text === 'always' || text === 'no' ? text : 'everysec';
+}
+
+/**
+ * Restores the state of a live import, which may freeze expiry and so must precede any access to
+ * records. Returns a factory for the service, which needs the ring.
+ */
+async function prepareImports(
+  {
+    connectToSource,
+    ringClock,
+    storage,
+    system,
+    transport,
+  }: NodeDeps & Pick<NodeComponents, 'ringClock'>,
+  ringKey: Buffer,
+): Promise<((ring: RingView) => LiveImport) | undefined> {
+  if (connectToSource === undefined) return undefined;
+  const freezeExpiry = (atMs: number | undefined): void => {
+    ringClock.expiryFrozenAtMs = atMs;
+  };
+  const state = await ImportStore.open({ files: storage.files, system, ringKey, freezeExpiry });
+  return (ring) => new LiveImport(state, { ring, transport }, connectToSource);
 }
