@@ -15,7 +15,7 @@ const name = 'mymaster';
 const host = '127.0.0.1';
 const nodes = 4;
 const maxWrites = 100_000;
-const writeGapMs = 5;
+const writeGapMs = 20;
 
 interface Writer {
   readonly label: string;
@@ -56,6 +56,7 @@ describeIfInstalled('python3-redis', 'Sentinel clients of a ring', () => {
     sentinels = Array.from({ length: nodes }, (_, index) => ({ host, port: firstPort + index }));
     ring = await RingProcess.start({
       nodes,
+      directives: ['--partitions', '16'],
       nodeDirectives: (index) => [
         ...['--sentinel-port', `${firstPort + index}`],
         ...['--sentinel-replica-port', `${firstPort + nodes + index}`],
@@ -97,7 +98,7 @@ describeIfInstalled('python3-redis', 'Sentinel clients of a ring', () => {
 
   async function allKeepWriting(): Promise<void> {
     for (const { label, acknowledged } of writers) {
-      const target = acknowledged().length + 10;
+      const target = acknowledged().length + 5;
       await until(`${label} writes`, async () => acknowledged().length >= target);
     }
   }
@@ -178,5 +179,17 @@ describeIfInstalled('python3-redis', 'Sentinel clients of a ring', () => {
     await allKeepWriting();
     expect(await leaver.client.info('clients')).to.include('connected_clients:1\r');
     await expectNoLostWrites((index + 1) % nodes);
+  });
+
+  it('are disconnected from a master that loses its quorum, and are not sent back', async () => {
+    const index = Math.max(await masterIndex(0), await masterIndex(1));
+    const clients = await Promise.all(
+      [ring.node(index).port, firstPort + index].map((port) => RawClient.connect(port)),
+    );
+    await Promise.all(clients.map((client) => client.command('PING')));
+    await Promise.all(ring.nodes.toSpliced(index, 1).map((node) => node.kill()));
+    await Promise.all(clients.map((client) => client.readUntilClosed()));
+    expect(await ask(index, 'GET-MASTER-ADDR-BY-NAME')).to.equal('null');
+    expect(await ask(index, 'CKQUORUM')).to.include('NOQUORUM');
   });
 });

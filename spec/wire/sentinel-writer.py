@@ -13,4 +13,4 @@ for number in range(100_000):
         print(key, flush=True)
     except redis.RedisError as error:
         print(repr(error), file=sys.stderr, flush=True)
-    time.sleep(0.005)
+    time.sleep(0.02)
