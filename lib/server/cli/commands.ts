@@ -1,3 +1,4 @@
+import { backupCommand } from './backup.ts';
 import { importCommands } from './import.ts';
 import { ringCommands } from './ring.ts';
 import { statusCommands } from './status.ts';
@@ -10,4 +11,5 @@ export const toolCommands: readonly ToolCommand[] = [
   ringCommands,
   importCommands,
   verifyCommand,
+  backupCommand,
 ];
