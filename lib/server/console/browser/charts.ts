@@ -66,7 +66,7 @@ function createChart(
       y,
     },
     axes: [
-      { ...axis, size: 28, space: 80, values: (_, ticks) => ticks.map(formatSeconds) },
+      { ...axis, size: 30, gap: 10, space: 80, values: (_, ticks) => ticks.map(formatSeconds) },
       {
         ...axis,
         size: 56,
