@@ -166,7 +166,49 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "No node of {{ $labels.job }} has written a dump for 26 hours."
-          description: Run BGSAVE on one node. Remove this rule if you do not take daily dumps.
+          description: Set backup-interval on one node. Remove this rule if you take no daily backups.
+
+      - alert: RedynamoScheduledBackupFailed
+        expr: redynamo_backup_last_ok == 0 and redynamo_backup_interval_seconds > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The last scheduled backup on {{ $labels.instance }} failed."
+          description: The log has the error. Earlier backups are intact.
+
+      - alert: RedynamoScheduledBackupOverdue
+        expr: redynamo_backup_age_seconds > 2 * (redynamo_backup_interval_seconds > 0)
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The last good backup on {{ $labels.instance }} is over two intervals old."
+          description: Check the log. If backups take that long, raise backup-interval.
+
+  - name: redynamo-import
+    rules:
+      - alert: RedynamoImportFailed
+        expr: max by (job) (redynamo_import_failed and redynamo_import_active == 1) == 1
+        labels: { severity: warning }
+        annotations:
+          summary: "The import into {{ $labels.job }} has stopped, and the ring is read-only."
+          description: INFO replication shows the reason in import_last_error.
+
+      - alert: RedynamoImportLinkDown
+        expr: >-
+          max by (job) (redynamo_import_link_up
+          and redynamo_import_active == 1 and redynamo_import_failed == 0) == 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }} has not been following its import source for 15 minutes."
+          description: Check import_status in INFO replication. A large snapshot can take this long.
+
+      - alert: RedynamoImportLagging
+        expr: max by (job) (redynamo_import_lag_seconds and redynamo_import_link_up == 1) > 60
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }} is more than a minute behind its import source."
+          description: Reduce the write load on the source, and do not cut over yet.
 
   - name: redynamo-capacity
     rules:

@@ -47,6 +47,11 @@ const faults: Record<string, Record<string, string>> = {
   BackupFailed: { rdb_last_save_success: '0x30' },
   // promtool's clock starts at zero.
   BackupStale: { rdb_last_backup_timestamp_seconds: '-100000x30' },
+  ScheduledBackupFailed: { backup_interval_seconds: '60x30', backup_last_ok: '0x30' },
+  ScheduledBackupOverdue: { backup_interval_seconds: '60x30', backup_age_seconds: '121x30' },
+  ImportFailed: { import_active: '1x30', import_failed: '1x30' },
+  ImportLinkDown: { import_active: '1x30' },
+  ImportLagging: { import_active: '1x30', import_link_up: '1x30', import_lag_seconds: '90x30' },
   Saturated: { event_loop_busy_seconds_total: '0+59x30' },
   HeapLow: { heap_used_bytes: '1e12x30' },
   ConnectionsHigh: { connected_clients: '9500x30' },
@@ -196,6 +201,8 @@ describe('Prometheus metrics', () => {
       const healthy = Object.fromEntries(metrics.map(([name, value]) => [name, `${value}x30`]));
       const tests = [
         ruleTest(healthy, []),
+        // These values remain after an import has ended and backups have been turned off.
+        ruleTest({ ...healthy, import_failed: '1x30', backup_age_seconds: '9000x30' }, []),
         ...Object.entries(faults).map(([alert, series]) =>
           ruleTest({ ...healthy, ...series }, [alert]),
         ),
