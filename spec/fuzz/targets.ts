@@ -11,6 +11,7 @@ import { peerTargets } from './peer-targets.ts';
 import { pipelineTargets } from './pipeline-targets.ts';
 import { streamElementTargets } from './stream-targets.ts';
 import type { FuzzTarget } from './target.ts';
+import { userTargets } from './user-targets.ts';
 
 export const targets: readonly FuzzTarget[] = [
   ...clientTargets,
@@ -18,6 +19,7 @@ export const targets: readonly FuzzTarget[] = [
   ...activityTargets,
   ...pipelineTargets,
   ...streamElementTargets,
+  ...userTargets,
   ...memberTargets,
   ...diskTargets,
 ];

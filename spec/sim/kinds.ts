@@ -28,6 +28,7 @@ import { type PlanSizeName, planSizeOf, planSizes } from './sizes.ts';
 import { simulateSloppy } from './sloppy.ts';
 import { simulateStartups } from './startups.ts';
 import { simulateTransfers } from './transfers.ts';
+import { simulateUsers } from './users.ts';
 
 type LinearKind = 'linear' | `linear-${LinearScenario}`;
 /** Workloads that generate their own scenario from any seed. */
@@ -49,6 +50,7 @@ const workloads = {
   sloppy: simulateSloppy,
   startups: simulateStartups,
   transfers: simulateTransfers,
+  users: simulateUsers,
 } as const;
 type WorkloadKind = keyof typeof workloads;
 export type PlanKind = PlanSizeName | 'changing' | WorkloadKind | LinearKind;

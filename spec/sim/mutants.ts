@@ -11,6 +11,7 @@ import { linearMutants } from './linear-mutants.ts';
 import { multiKeyMutants } from './multi-key-mutants.ts';
 import type { Mutant } from './mutant-types.ts';
 import { pipelineMutants } from './pipeline-mutants.ts';
+import { securityMutants } from './security-mutants.ts';
 import { sentinelMutants } from './sentinel-mutants.ts';
 import { sloppyMutants } from './sloppy-mutants.ts';
 import { transactionMutants } from './transaction-mutants.ts';
@@ -485,5 +486,6 @@ export const mutants: readonly Mutant[] = [
   ...multiKeyMutants,
   ...linearMutants,
   ...pipelineMutants,
+  ...securityMutants,
   ...sloppyMutants,
 ];

@@ -19,6 +19,7 @@
  *                    handovers: one coordinator during a pause or restart (handovers.ts)
  *                    restarts: rolling restarts paced by the health verdict (restarts.ts)
  *                    startups: client latency while a node starts (startups.ts)
+ *                    renewals, users: peer secrets and ring-wide users (renewals.ts, users.ts)
  *   --mutants      run each mutant until it is detected, like `npm run mutants`, and fail if one
  *                  survives its budget of runs (mutants.ts); --mutant A,B selects a subset
  *

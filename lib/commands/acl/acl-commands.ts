@@ -1,19 +1,22 @@
 /**
- * The ACL command, which manages this node's users. Rules are parsed and evaluated in `redis/acl/`.
+ * The ACL command, which manages users. Rules are parsed and evaluated in `redis/acl/`.
  */
+
+import { lowerAscii } from '../../base/ascii.ts';
 import { RedisError } from '../../base/errors.ts';
-import { allowsChannel } from '../../redis/acl/access-check.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { categories } from '../../redis/acl/catalogue.ts';
 import { describeSelector, describeUserFlags } from '../../redis/acl/description.ts';
 import { joinSelectors } from '../../redis/acl/permissions.ts';
 import { hasSpaces, type Selector } from '../../redis/acl/selector.ts';
 import { DoubleReply, MapReply, ok, type Reply, SetReply } from '../../redis/resp/reply.ts';
 import type { Command, CommandContext, Handler } from '../core/command.ts';
+import type { UserUpdate } from '../core/deps.ts';
 import { helpSubcommand } from '../core/help.ts';
 import { argument, isKeyword, parseClampedInteger } from '../protocol/arguments.ts';
 import { wrongArgumentCount, wrongSubcommand } from '../protocol/errors.ts';
-import type { Client } from '../session/clients.ts';
 import { type AclFile, defaultUserName, type User } from '../session/users.ts';
+import { disconnectForbiddenSubscribers, disconnectUser } from './disconnection.ts';
 import { checkCommandPermissions } from './permissions.ts';
 
 const latin1 = (text: string): Buffer => Buffer.from(text, 'latin1');
@@ -22,8 +25,9 @@ const wordsOf = (args: readonly Buffer[], from: number): string[] =>
   args.slice(from).map((argument) => argument.toString('latin1'));
 
 /** Applies the rules atomically: if any rule is invalid, the user is unchanged. */
-function setUser(call: CommandContext, args: readonly Buffer[]): Reply {
-  const { users } = call.deps.connections;
+function setUser({ deps, session }: CommandContext, args: readonly Buffer[]): MaybePromise<Reply> {
+  const { users, clients } = deps.connections;
+  const { ringUsers } = deps.cluster;
   const [name = '', ...words] = wordsOf(args, 2);
   if (hasSpaces(name))
     throw new RedisError("ERR Usernames can't contain spaces or null characters");
@@ -32,21 +36,46 @@ function setUser(call: CommandContext, args: readonly Buffer[]): Reply {
     const at = latin1(unclosed);
     throw new RedisError(`ERR Unmatched parenthesis in acl selector starting at '${at}'.`);
   }
-  const rights = users.previewRules(name, rules, (rule, reason) => {
-    throw new RedisError(`ERR Error in ACL SETUSER modifier '${latin1(rule)}': ${reason}`);
-  });
-  disconnectForbiddenSubscribers(call, users.set(name, rights, rules));
-  return ok;
+  const preview = () =>
+    users.previewRules(name, rules, (rule, reason) => {
+      throw new RedisError(`ERR Error in ACL SETUSER modifier '${latin1(rule)}': ${reason}`);
+    });
+  if (ringUsers === undefined) {
+    disconnectForbiddenSubscribers(clients, users.set(name, preview(), rules), session);
+    return ok;
+  }
+  const kind = rules.some((rule) => lowerAscii(rule) === 'reset') ? 'replace' : 'edit';
+  const plan = (): readonly UserUpdate[] => {
+    preview();
+    return [{ name, kind, rules }];
+  };
+  return ringUsers.update(session, plan).then(() => ok);
 }
 
-function deleteUsers(call: CommandContext, args: readonly Buffer[]): Reply {
+const deletionOf = (name: string): UserUpdate => ({ name, kind: 'delete', rules: [] });
+
+function deleteUsers(
+  { deps, session }: CommandContext,
+  args: readonly Buffer[],
+): MaybePromise<Reply> {
+  const { users, clients } = deps.connections;
+  const { ringUsers } = deps.cluster;
   const names = wordsOf(args, 2);
   if (names.includes(defaultUserName)) {
     throw new RedisError("ERR The 'default' user cannot be removed");
   }
-  const removed = names.flatMap((name) => call.deps.connections.users.remove(name) ?? []);
-  for (const user of removed) disconnectUser(call, user);
-  return removed.length;
+  if (ringUsers === undefined) {
+    const removed = names.flatMap((name) => users.remove(name) ?? []);
+    for (const user of removed) disconnectUser(clients, user, session);
+    return removed.length;
+  }
+  let count = 0;
+  const plan = (): readonly UserUpdate[] => {
+    count = new Set(names.flatMap((name) => users.find(name) ?? [])).size;
+    // A user that is unknown here may still be in another node's configuration.
+    return names.map(deletionOf);
+  };
+  return ringUsers.update(session, plan).then(() => count);
 }
 
 function getUser({ deps }: CommandContext, args: readonly Buffer[]): Reply {
@@ -131,11 +160,22 @@ function requireAclFile({ deps }: CommandContext): AclFile {
   );
 }
 
-function load(call: CommandContext): Reply {
-  const { users } = call.deps.connections;
-  for (const user of users.load(requireAclFile(call))) disconnectUser(call, user);
-  for (const user of users.all) disconnectForbiddenSubscribers(call, user);
-  return ok;
+function load(call: CommandContext): MaybePromise<Reply> {
+  const { deps, session } = call;
+  const { users, clients } = deps.connections;
+  const { ringUsers } = deps.cluster;
+  const file = requireAclFile(call);
+  if (ringUsers === undefined) {
+    for (const user of users.load(file)) disconnectUser(clients, user, session);
+    for (const user of users.all) disconnectForbiddenSubscribers(clients, user, session);
+    return ok;
+  }
+  const loaded = users.read(file);
+  const plan = (): readonly UserUpdate[] => [
+    ...users.all.filter(({ name }) => !loaded.has(name)).map(({ name }) => deletionOf(name)),
+    ...[...loaded].map(([name, { rules }]) => ({ name, kind: 'replace' as const, rules })),
+  ];
+  return ringUsers.update(session, plan).then(() => ok);
 }
 
 function save(call: CommandContext): Reply {
@@ -277,39 +317,6 @@ const subcommands: readonly Command[] = [
   },
   helpSubcommand('server', '6.0.0'),
 ];
-
-// A connection is closed when its user is deleted or loses access to a subscribed channel.
-
-function disconnectUser(call: CommandContext, user: User): void {
-  for (const client of clientsOf(call, user)) {
-    client.session.authenticated = false;
-    disconnect(call, client);
-  }
-}
-
-function disconnectForbiddenSubscribers(call: CommandContext, user: User): void {
-  if (user.restrictions === undefined) return;
-  const { selectors } = user.restrictions;
-  const maySubscribe = (channel: Buffer, isPattern: boolean): boolean =>
-    selectors.some((selector) => allowsChannel(selector, { channel, isPattern }));
-  for (const client of clientsOf(call, user)) {
-    const subscriptions = client.session.subscriptions;
-    const isForbidden = (['channel', 'pattern', 'shard'] as const).some((kind) =>
-      subscriptions?.names(kind).some((name) => !maySubscribe(name, kind === 'pattern')),
-    );
-    if (isForbidden) disconnect(call, client);
-  }
-}
-
-function clientsOf({ deps }: CommandContext, user: User): readonly Client[] {
-  return deps.connections.clients.all().filter(({ session }) => session.user === user);
-}
-
-/** The caller's own connection is closed only after its reply has been sent. */
-function disconnect({ session }: CommandContext, client: Client): void {
-  if (client.session === session) session.closing = true;
-  else client.kill('now');
-}
 
 export const aclCommands: readonly Command[] = [
   {

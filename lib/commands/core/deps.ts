@@ -28,6 +28,7 @@ import type { DataFiles } from '../../storage/engine/storage.ts';
 import type { SaveManager } from '../dump-files/saves.ts';
 import type { LibraryNameStore } from '../script-cache/function-cache.ts';
 import type { Clients, TrafficCounters } from '../session/clients.ts';
+import type { Session } from '../session/session.ts';
 import type { UserRegistry } from '../session/users.ts';
 import type { Settings } from '../settings/settings.ts';
 
@@ -127,6 +128,22 @@ export interface ClusterDeps {
   forward(peer: string, body: Buffer): MaybePromise<Buffer>;
   /** Shares cached scripts and function changes with other members. */
   readonly scriptExchange: Pick<ScriptExchange, 'share' | 'find' | 'flush' | 'functionsChanged'>;
+  /** Defined only with `acl-ring-wide yes`. */
+  readonly ringUsers?: UserUpdater | undefined;
+}
+
+export interface UserUpdate {
+  readonly name: string;
+  readonly kind: 'edit' | 'replace' | 'delete';
+  readonly rules: readonly string[];
+}
+
+export interface UserUpdater {
+  /**
+   * Brings this node's users up to date, then applies the result of `plan` to the whole ring.
+   * `plan` may throw to change nothing.
+   */
+  update(caller: Session, plan: () => readonly UserUpdate[]): Promise<void>;
 }
 
 /** Whether this node is responsive and may serve requests. */

@@ -7,8 +7,10 @@ import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { globMatches } from '../../base/glob.ts';
 import { decodeLossless, encodeLossless } from '../../base/lossless-utf8.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { MapReply, ok, type Reply } from '../../redis/resp/reply.ts';
 import type { Command, CommandContext } from '../core/command.ts';
+import type { UserUpdate } from '../core/deps.ts';
 import { helpSubcommand } from '../core/help.ts';
 import { isProtectedActionAllowed } from './protected-actions.ts';
 
@@ -21,7 +23,7 @@ function get({ deps }: CommandContext, args: readonly Buffer[]): Reply {
   return new MapReply(named.map(([name, value]) => [name, encodeLossless(value)]));
 }
 
-function set({ deps, session }: CommandContext, args: readonly Buffer[]): Reply {
+function set({ deps, session }: CommandContext, args: readonly Buffer[]): MaybePromise<Reply> {
   if (args.length % 2 !== 0) throw new RedisError(syntaxError);
   const pairs: (readonly [string, string])[] = [];
   for (let at = 2; at + 1 < args.length; at += 2) {
@@ -35,8 +37,19 @@ function set({ deps, session }: CommandContext, args: readonly Buffer[]): Reply 
         "can't set protected config",
     );
   }
-  deps.settings.set(pairs);
-  return ok;
+  const { ringUsers } = deps.cluster;
+  if (ringUsers === undefined || !pairs.some(([name]) => name === 'requirepass')) {
+    deps.settings.set(pairs);
+    return ok;
+  }
+  const plan = (): readonly UserUpdate[] => {
+    const { users } = deps.connections;
+    deps.settings.set(pairs);
+    return [
+      { name: users.default.name, kind: 'edit', rules: ['resetpass', ...users.passwordRules()] },
+    ];
+  };
+  return ringUsers.update(session, plan).then(() => ok);
 }
 
 function resetStatistics({ deps, statistics, commands }: CommandContext): Reply {

@@ -1,6 +1,6 @@
 /**
- * The ACL users of this node. Like `requirepass`, users are configured per node and are not
- * replicated.
+ * The ACL users of this node. They come from its configuration and, with `acl-ring-wide`, from
+ * `server/ring-users/`.
  *
  * A `User` is updated in place, so permission changes apply to its existing connections. Names are
  * latin1 strings with one character per byte.
@@ -10,7 +10,7 @@ import { RedisError } from '../../base/errors.ts';
 import { decodeLossless, encodeLossless } from '../../base/lossless-utf8.ts';
 import { noop } from '../../base/maybe-promise.ts';
 import type { Hashes, Log, System } from '../../base/runtime/interfaces.ts';
-import { parseAclFile } from '../../redis/acl/acl-file.ts';
+import { type ParsedAclFile, parseAclFile } from '../../redis/acl/acl-file.ts';
 import type { AclCatalogue } from '../../redis/acl/catalogue.ts';
 import { DenialLog } from '../../redis/acl/denial-log.ts';
 import { describePermissions } from '../../redis/acl/description.ts';
@@ -145,14 +145,11 @@ export class UserRegistry {
     for (const line of settings.text('user').split('\n')) if (line !== '') this.#add(line);
     settings.onChange('requirepass', () => {
       const { rights } = this.default;
-      this.set(
-        defaultUserName,
-        this.#applyOrThrow(rights, ['resetpass', ...this.#passwordRules()]),
-      );
+      this.set(defaultUserName, this.#applyOrThrow(rights, ['resetpass', ...this.passwordRules()]));
     });
   }
 
-  get #ruleContext(): AclRuleContext {
+  get ruleContext(): AclRuleContext {
     return {
       catalogue: this.catalogue,
       sha256: (text) => this.#hashes.sha256(latin1(text)).toString('hex'),
@@ -162,19 +159,20 @@ export class UserRegistry {
 
   /** Returns the default user's permissions when only `requirepass` is configured. */
   #initialDefaultRights(): UserPermissions {
-    return this.#applyOrThrow(defaultPermissions(this.#ruleContext), [
+    return this.#applyOrThrow(defaultPermissions(this.ruleContext), [
       ...allowAllRules,
-      ...this.#passwordRules(),
+      ...this.passwordRules(),
     ]);
   }
 
-  #passwordRules(): readonly string[] {
+  /** The rules that `requirepass` stands for. */
+  passwordRules(): readonly string[] {
     const password = encodeLossless(this.#settings.text('requirepass')).toString('latin1');
     return [password === '' ? 'nopass' : `>${password}`];
   }
 
   #applyOrThrow(rights: UserPermissions, rules: readonly string[]): UserPermissions {
-    return applyAclRules(rights, rules, this.#ruleContext, (rule, reason) => {
+    return applyAclRules(rights, rules, this.ruleContext, (rule, reason) => {
       throw new RedisError(`ERR ${latin1(rule)}: ${reason}`);
     });
   }
@@ -182,7 +180,7 @@ export class UserRegistry {
   #add(line: string): void {
     const [name = '', ...words] = encodeLossless(line).toString('latin1').split(' ');
     const { rules } = joinSelectors(words);
-    this.set(name, this.#applyOrThrow(defaultPermissions(this.#ruleContext), rules), rules);
+    this.set(name, this.#applyOrThrow(defaultPermissions(this.ruleContext), rules), rules);
   }
 
   /** The `user` directives for all users, omitting the default user if it is unmodified. */
@@ -203,26 +201,27 @@ export class UserRegistry {
    * RedisError if the file is invalid.
    */
   load(file: AclFile): readonly User[] {
+    const users = this.read(file);
+    const removed = this.all.filter((user) => !users.has(user.name));
+    for (const { name } of removed) this.remove(name);
+    for (const [name, { permissions, rules }] of users) this.set(name, permissions, rules);
+    return removed;
+  }
+
+  /** Returns the users that `load` would define, which always include the default user. */
+  read(file: AclFile): ParsedAclFile['users'] {
     const path = encodeLossless(file.path).toString('latin1');
-    const { users, errors } = parseAclFile(file.read().toString('latin1'), path, this.#ruleContext);
+    const { users, errors } = parseAclFile(file.read().toString('latin1'), path, this.ruleContext);
     if (errors.length > 0) {
       throw new RedisError(
         `ERR ${latin1(errors.join(' '))} WARNING: ACL errors detected, no change to the ` +
           'previously active ACL rules was performed',
       );
     }
-    const removed = this.all.filter((user) => user !== this.default && !users.has(user.name));
-    for (const { name } of removed) this.remove(name);
     // As in Redis, requirepass is ignored when an ACL file is used.
-    if (!users.has(defaultUserName)) {
-      const rights = this.#applyOrThrow(defaultPermissions(this.#ruleContext), [
-        ...allowAllRules,
-        'nopass',
-      ]);
-      this.set(defaultUserName, rights);
-    }
-    for (const [name, { permissions, rules }] of users) this.set(name, permissions, rules);
-    return removed;
+    const rules = [...allowAllRules, 'nopass'];
+    const permissions = this.#applyOrThrow(defaultPermissions(this.ruleContext), rules);
+    return new Map([[defaultUserName, { permissions, rules }], ...users]);
   }
 
   save(file: AclFile): void {
@@ -243,7 +242,7 @@ export class UserRegistry {
    * Computes the permissions that the user would have after `rules`. A new user starts with none.
    */
   previewRules(name: string, rules: readonly string[], onError: RuleErrorHandler): UserPermissions {
-    const terms = this.#ruleContext;
+    const terms = this.ruleContext;
     return applyAclRules(
       this.find(name)?.rights ?? defaultPermissions(terms),
       rules,
@@ -295,7 +294,7 @@ export class UserRegistry {
     if (this.#lastRemoteUser?.permissions === permissions) return this.#lastRemoteUser.user;
     const [name = '', ...words] = permissions.split(' ');
     const rights = this.#applyOrThrow(
-      defaultPermissions(this.#ruleContext),
+      defaultPermissions(this.ruleContext),
       joinSelectors(words).rules,
     );
     this.#lastRemoteUser = { permissions, user: new User(name, rights, this.catalogue) };

@@ -2,6 +2,7 @@
  * A user's ACL permissions and passwords. Permissions are immutable and each rule returns a new
  * value, so a list of rules can be applied atomically.
  */
+
 import { lowerAscii, splitAscii } from '../../base/ascii.ts';
 import type { AclCatalogue } from './catalogue.ts';
 import { AclRuleError, aclRuleErrors } from './rule-error.ts';
@@ -80,6 +81,12 @@ function applyRule(
     return { ...permissions, selectors: [root, ...others, added] };
   }
   return { ...permissions, selectors: [applyToSelector(root, rule, context.catalogue), ...others] };
+}
+
+/** Converts a `>password` or `<password` rule to its hashed form, and leaves others unchanged. */
+export function hashPasswordRule(rule: string, sha256: AclRuleContext['sha256']): string {
+  const sign = { '>': '#', '<': '!' }[rule[0] ?? ''];
+  return sign === undefined ? rule : sign + sha256(rule.slice(1));
 }
 
 function validateHash(text: string): string {

@@ -102,6 +102,12 @@ export const directives: readonly SupportedDirective[] = [
       'and SAVE.',
   },
   {
+    name: 'acl-ring-wide',
+    default: 'no',
+    ...yesNo,
+    summary: 'Replicate changes to ACL users to all members, and store them on disk.',
+  },
+  {
     name: 'acl-pubsub-default',
     default: 'resetchannels',
     ...choice('allchannels', 'resetchannels'),

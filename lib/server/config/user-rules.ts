@@ -2,6 +2,7 @@
  * Parses `user` directives. Rules are validated when they are read, and passwords are stored only
  * as hashes.
  */
+
 import { createHash } from 'node:crypto';
 import { encodeLossless } from '../../base/lossless-utf8.ts';
 import { aclCatalogue } from '../../commands/dispatch/catalogue.ts';
@@ -9,6 +10,7 @@ import {
   type AclRuleContext,
   applyAclRules,
   defaultPermissions,
+  hashPasswordRule,
   joinSelectors,
 } from '../../redis/acl/permissions.ts';
 import { hasSpaces } from '../../redis/acl/selector.ts';
@@ -34,18 +36,11 @@ function validateUserLine(line: readonly string[]): string | undefined {
   return error;
 }
 
-/**
- * Converts a `>password` or `<password` rule to its hashed form. Unlike a password, a hash cannot
- * contain spaces.
- */
-function hashPasswordRule(word: string): string {
-  const sign = { '>': '#', '<': '!' }[word[0] ?? ''];
-  return sign === undefined ? word : sign + sha256(latin1(word.slice(1)));
-}
-
 /** Users are stored one to a line, so a line feed inside a selector becomes a tab. */
 function storedLine([name, ...rules]: readonly string[]): string {
-  return [name, ...rules.map(hashPasswordRule)].join(' ').replaceAll('\n', '\t');
+  // Unlike a password, a hash cannot contain spaces.
+  const hashed = rules.map((rule) => hashPasswordRule(rule, (text) => sha256(latin1(text))));
+  return [name, ...hashed].join(' ').replaceAll('\n', '\t');
 }
 
 export const userRules: DirectiveValueType = {

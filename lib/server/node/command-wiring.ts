@@ -156,6 +156,7 @@ function createCommandDeps(
     },
     cluster: {
       scriptExchange: coordination.scripts,
+      ringUsers: coordination.users,
       ring: () => coordination.ring(),
       report: () => components.reporter.report(),
       members: coordination.members,

@@ -36,6 +36,7 @@ import type { SlotCounts } from '../../storage/replica/rows/slot-counts.ts';
 import type { KeyScanner } from '../../storage/replica/scanner.ts';
 import type { Sweeper } from '../../storage/replica/sweeper.ts';
 import type { Config } from '../config/config.ts';
+import { RingUsers, type RingUsersDeps } from '../ring-users/ring-users.ts';
 import { AntiEntropyTasks } from './anti-entropy-tasks.ts';
 import { ClientEndpoints } from './client-endpoints.ts';
 import { DatabaseCount } from './database-count.ts';
@@ -48,7 +49,7 @@ import { RingTime } from './ring-time.ts';
 import { ServingGuard } from './serving-guard.ts';
 import { startupRefusal } from './version-guard.ts';
 
-interface CoordinationDeps {
+interface CoordinationDeps extends RingUsersDeps {
   readonly system: System;
   readonly ringClock: RingClock;
   readonly config: Config;
@@ -86,6 +87,7 @@ export class Coordination {
   readonly slotMaps: SlotMapCache;
   readonly antiEntropy: AntiEntropyTasks;
   readonly scripts: ScriptExchange;
+  readonly users: RingUsers | undefined;
   readonly #deps: CoordinationDeps;
   readonly #components: RingComponents;
   readonly #databases: DatabaseCount;
@@ -158,6 +160,7 @@ export class Coordination {
       isUp: (id) => membership.status(id) !== 'down',
       requireMember: (from) => this.servingGuard.check(from, 'read'),
     });
+    this.users = RingUsers.create(deps, ring);
     this.#pubsubPeers = new RingPubSubPeers(transport, system, deps.pubsub, {
       ids: () => membership.others().values(),
       isMember: (id) => topology.isKnown(id),
@@ -272,6 +275,7 @@ export class Coordination {
   async start(serve: RunCommands, known: KnownScripts): Promise<void> {
     const { lastMessages, leadership, system } = this.#components;
     if (this.#deps.topology.isRebuilding) await this.#movement.resumeWipe();
+    if (this.users !== undefined) await this.users.open();
     this.operations.start(serve);
     leadership.registerHandlers();
     lastMessages.start();
@@ -295,6 +299,7 @@ export class Coordination {
     this.#time.synchronize();
     await this.#reconcileDatabases();
     await leadership.start();
+    if (this.users !== undefined) await this.users.start();
   }
 
   async #reconcileDatabases(): Promise<void> {
@@ -307,6 +312,7 @@ export class Coordination {
 
   async stop(): Promise<void> {
     const { leadership, transport } = this.#components;
+    this.users?.stop();
     await this.#drainDeliveries();
     await leadership.stop();
     for (const timer of this.#timers) timer.cancel();
@@ -327,6 +333,7 @@ export class Coordination {
       this.#movement.onPeerUp(member);
       this.antiEntropy.onPeerUp(member);
       this.scripts.peerUp(ring.idOf(member));
+      this.users?.peerUp(member);
     });
     health.onDown((_, id) => {
       ring.notifyChange();
