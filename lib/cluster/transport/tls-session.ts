@@ -24,6 +24,8 @@ export interface TlsSessionEvents {
 }
 
 const accepted = Buffer.from([0]);
+/** Encrypting a large value in one turn of the event loop would stall the node. */
+const maxSliceBytes = 2 * 1024 * 1024;
 const maxReasonBytes = 100;
 /** The `tls-exporter` channel binding of RFC 9266. */
 const binding = { bytes: 32, label: 'EXPORTER-Channel-Binding' } as const;
@@ -32,6 +34,9 @@ export class TlsSession {
   readonly #events: TlsSessionEvents;
   readonly #ciphertext: Duplex;
   #stream: TLSSocket | undefined;
+  /** Plaintext that waits to be encrypted. The link bounds it through `unsentBytes`. */
+  readonly #queue: Buffer[] = [];
+  #queuedBytes = 0;
   #completeWrite = noop;
   #hasWritten = false;
   #isDestroyed = false;
@@ -49,7 +54,7 @@ export class TlsSession {
   }
 
   get unsentBytes(): number {
-    return this.#stream?.writableLength ?? 0;
+    return this.#queuedBytes + (this.#stream?.writableLength ?? 0);
   }
 
   dial(options: ConnectionOptions): void {
@@ -90,14 +95,34 @@ export class TlsSession {
     this.#ciphertext.push(ownedCopy(bytes));
   }
 
-  /** Encrypts the parts and passes them to the socket before returning. */
+  /** Passes the parts to the socket before returning, unless they exceed `maxSliceBytes`. */
   write(parts: readonly Buffer[]): void {
+    const isIdle = this.#queue.length === 0;
+    for (const part of parts) {
+      this.#queuedBytes += part.length;
+      for (let at = 0; at < part.length; at += maxSliceBytes)
+        this.#queue.push(part.subarray(at, at + maxSliceBytes));
+    }
+    if (isIdle) this.#writeSlice();
+  }
+
+  #writeSlice(): void {
     const stream = this.#stream;
     if (stream === undefined || stream.destroyed) return;
+    let bytes = 0;
+    let count = 0;
     stream.cork();
-    for (const part of parts) stream.write(part);
+    for (const part of this.#queue) {
+      bytes += part.length;
+      count += 1;
+      const mustYield = bytes >= maxSliceBytes && count < this.#queue.length;
+      stream.write(part, mustYield ? () => this.#writeSlice() : undefined);
+      if (mustYield) break;
+    }
+    this.#queue.splice(0, count);
+    this.#queuedBytes -= bytes;
     stream.uncork();
-    while (this.#hasWritten) {
+    while (this.#hasWritten && this.#queue.length === 0) {
       this.#hasWritten = false;
       this.#completeWrite();
     }
