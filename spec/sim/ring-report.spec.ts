@@ -42,9 +42,13 @@ describe('DYN.RING REPORT', () => {
 
   it('blocks restarts as soon as a member begins to shut down', async () => {
     const ring = await startRing(3);
+    ring.at(2).running.markStopping();
     const verdict = verdictOf(ring);
     void ring.stop(1);
-    expect((await verdict).restartBlockers).to.include('n2 is not ready (stopping)');
+    expect((await verdict).restartBlockers).to.include.members([
+      'n2 is not ready (stopping)',
+      'n3 is not ready (stopping)',
+    ]);
   });
 
   it('reports the current size of a member that nobody has asked for a while', async () => {

@@ -1,5 +1,7 @@
 import { expect } from 'chai';
 import { Redis } from 'ioredis';
+import { Connection } from '../../lib/server/cli/connection.ts';
+import { FingerprintReader } from '../../lib/server/cli/fingerprint.ts';
 import { useRing } from '../support/ring-process.ts';
 import { redynamo } from '../support/run-tool.ts';
 import { describeIfInstalled, useRedis, useServer } from '../support/server-process.ts';
@@ -109,6 +111,16 @@ describeIfInstalled('redis-server', 'redynamo verify', () => {
     };
     expect((await redynamo(line('--settle', 60), { onStderr })).code).to.equal(0);
     await written;
+  });
+
+  it('brackets the expiry time on a source without PEXPIRETIME', async () => {
+    const atMs = 99_999_999_999_000;
+    await send(redis().port, `SET key v PXAT ${atMs}`);
+    const connection = await Connection.open({ host: '127.0.0.1', port: redis().port }, 0);
+    const options = { hasExpireTime: false, hasStreamCounters: false, hasFieldExpiry: false };
+    const { expiry } = await new FingerprintReader(connection, options).read(Buffer.from('key'));
+    connection.close();
+    expect(atMs).to.be.within(...expiry);
   });
 
   it('refuses swapped addresses, and comparing a node with itself', async () => {

@@ -169,6 +169,7 @@ export async function launch(
   let stopped: Promise<void> | undefined;
   const stop = (): Promise<void> => {
     monitoring.stopping();
+    node?.markStopping();
     stopped ??= closeServers()
       .then(() => node?.stop())
       .finally(() => monitoring.close());

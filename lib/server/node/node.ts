@@ -159,6 +159,8 @@ export interface Node {
   notReadyReason(): string | undefined;
   /** Resolves when the background verification of the storage has finished. */
   readonly verified: PromiseLike<unknown>;
+  /** Makes status reports show a shutdown while the host is still draining its clients. */
+  markStopping(): void;
   stop(): Promise<void>;
 }
 
@@ -271,6 +273,9 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
     activity,
     notReadyReason: () => readiness.notReadyReason,
     verified: store.verified,
+    markStopping: () => {
+      reporter.phase = 'stopping';
+    },
     stop: () => stop(components, treeFiles),
   };
 }
