@@ -35,7 +35,7 @@ interface Suspect extends Finding {
   readonly hasRingChanged: boolean;
 }
 
-const keysInFlight = 256;
+const keysInFlight = 500;
 /** Once there are this many suspects, the scan waits until they are settled. */
 const maxSuspects = 10_000;
 const minRounds = 3;

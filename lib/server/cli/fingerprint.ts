@@ -65,11 +65,9 @@ export class FingerprintReader {
       try {
         const type = guess ?? (await this.#connection.call<string>('TYPE', key));
         if (type === 'none') return absent;
-        const [contents, expiry] = await Promise.all([
-          this.#readers[type]?.(key),
-          this.#expiry(key),
-        ]);
-        return expiry[0] === -2 ? absent : { type, expiry, ...contents };
+        // One request per key at a time, because a ring delays the next to preserve their order.
+        const expiry = await this.#expiry(key);
+        return expiry[0] === -2 ? absent : { type, expiry, ...(await this.#readers[type]?.(key)) };
       } catch (error) {
         if (!(error instanceof ServerError)) throw error;
         const wasReplaced = /^(WRONGTYPE|NOGROUP|ERR no such key)/.test(error.reply);
