@@ -13,7 +13,7 @@ import type { Args } from './replay-table.ts';
  * Limits of one batch. The byte limit is low because a RESTORE payload can hold nearly one element
  * per byte, and each element may become a record.
  */
-export const maxBatchCommands = 200;
+export const maxBatchCommands = 64;
 export const maxBatchBytes = 16 * 1024;
 
 /**

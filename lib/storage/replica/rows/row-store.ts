@@ -163,7 +163,13 @@ export class RowStore implements RowSink<PendingWrite> {
     const row =
       this.#cache.get(recordKey.memoryHash, recordKey.storageKey) ??
       (this.#overlay.isEmpty ? undefined : this.#overlay.get(recordKey)?.row);
-    return row ?? (!recordKey.isNew && this.#filter.mayHold(recordKey) ? undefined : emptyBytes);
+    return row ?? (this.#mayBeStored(recordKey) ? undefined : emptyBytes);
+  }
+
+  /** Testing an element's key too makes false positives rare when collections are created in bulk. */
+  #mayBeStored(recordKey: RecordKey): boolean {
+    if (recordKey.isNew || !this.#filter.mayHold(recordKey)) return false;
+    return !recordKey.isElement || this.#filter.mayHoldElements(recordKey);
   }
 
   /** True if no earlier operation has locked the key. */
