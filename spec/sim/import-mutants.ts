@@ -7,7 +7,7 @@ function mutant(name: string, why: string, file: string, find: string, replace: 
     name,
     why,
     only: 'imports',
-    edits: [{ file: `lib/commands/import/${file}`, find, replace }],
+    edits: [{ file, find, replace }],
   };
 }
 
@@ -15,35 +15,35 @@ export const importMutants: readonly Mutant[] = [
   mutant(
     'import-expires-keys',
     'a key expires before the command that extends it arrives',
-    'import-store.ts',
+    'lib/commands/import/import-store.ts',
     'isActive ? startedAtMs : undefined',
     'undefined',
   ),
   mutant(
     'import-repeats-uncertain',
     'a write of unknown outcome is retried',
-    'ring-writer.ts',
+    'lib/commands/import/ring-writer.ts',
     "if (code === 'uncertain' ||",
     "if (code === 'uncertain') return; if (",
   ),
   mutant(
     'import-keeps-checkpoint',
     'a crash resumes from the checkpoint of an earlier shutdown',
-    'live-import.ts',
+    'lib/commands/import/live-import.ts',
     '{ record, checkpoint: undefined }',
     '{ record }',
   ),
   mutant(
     'import-keeps-stale-keys',
     'a new snapshot is loaded over the old data',
-    'live-import.ts',
+    'lib/commands/import/live-import.ts',
     'if (mayErase) await flushDataset(call);',
     '',
   ),
   mutant(
     'import-without-majority',
     'an importer that missed the cutover keeps writing',
-    'applier.ts',
+    'lib/commands/import/applier.ts',
     '!(await this.#authority.confirm())',
     'false',
   ),

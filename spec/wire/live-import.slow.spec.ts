@@ -133,6 +133,23 @@ describeIfInstalled('redis-server', 'importing from Redis', () => {
   const { ring, node, tool, startSource, untilFailed } = useImport(1);
   const library = "#!lua name=lib\nredis.register_function('f', function() return 7 end)";
 
+  it('reports an interrupted import as degraded, and takes no backup meanwhile', async () => {
+    const { link, follow, caughtUp } = await startSource();
+    const file = join(ring().node(0).dir, 'during-import.rdb');
+    await follow();
+    expect((await tool('health')).stdout).to.match(/^healthy.*read-only while importing/);
+    link.setBroken(true);
+    await until(
+      'the link is down',
+      async () => (await replicationInfo(node()))['import_last_error'] !== '',
+    );
+    expect((await tool('health')).stdout).to.match(/^degraded.*the import is interrupted/);
+    expect((await tool('backup', file)).stderr).to.include('an import is not in sync');
+    link.setBroken(false);
+    await caughtUp();
+    expect((await tool('backup', file)).code).to.equal(0);
+  });
+
   it('erases existing data only with FLUSH, and only for a usable snapshot', async () => {
     const { source, port, caughtUp } = await startSource(
       '--databases',

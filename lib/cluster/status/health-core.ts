@@ -35,7 +35,7 @@ export function assessPartitions(
 }
 
 export function judgeHealth(report: RingReport): HealthVerdict {
-  const { nodes, partitions, detachedReason } = report;
+  const { nodes, partitions, detachedReason, liveImport } = report;
   if (detachedReason !== '') {
     const problems = [detachedReason];
     return { status: 'unavailable', summary: detachedReason, problems, restartBlockers: problems };
@@ -50,11 +50,13 @@ export function judgeHealth(report: RingReport): HealthVerdict {
     .filter(({ vitals }) => vitals?.storageState === 'degraded')
     .map(({ name }) => `${name} has found lost or corrupt records`);
   const problems = [...faults, ...damage];
+  if (liveImport?.error) problems.push(`the import is interrupted (${liveImport.error})`);
+  const readOnly = liveImport ? [`read-only while importing from ${liveImport.source}`] : [];
   const activities = findActivities(report);
   const up = `${nodes.filter(isResponding).length} of ${countOf(nodes.length, 'node')} up`;
   return {
     status: outages.length > 0 ? 'unavailable' : problems.length > 0 ? 'degraded' : 'healthy',
-    summary: [up, ...abbreviate([...problems, ...activities])].join('; '),
+    summary: [up, ...readOnly, ...abbreviate([...problems, ...activities])].join('; '),
     problems,
     restartBlockers: [...faults, ...activities, ...findUnknownHints(report)],
   };
@@ -104,6 +106,8 @@ function findActivities(report: RingReport): string[] {
   const activities: string[] = [];
   if (done < total) activities.push(`${done} of ${total} partition transfers done`);
   else if (!isLayoutSettled(report)) activities.push('a membership change is in progress');
+  if (['downloading', 'loading'].includes(report.liveImport?.status ?? ''))
+    activities.push('a snapshot is being imported');
   const hints = all.reduce((sum, vitals) => sum + vitals.hints, 0);
   if (hints > 0) activities.push(`${countOf(hints, 'hint')} pending`);
   return activities;

@@ -54,6 +54,15 @@ export interface PartitionHealth {
   readonly unavailable: number;
 }
 
+export interface ImportReport {
+  /** The host and port of the server that the ring follows. */
+  readonly source: string;
+  /** As `import_status`, `import_last_error` and `import_full_syncs` in INFO. */
+  readonly status: string;
+  readonly error: string;
+  readonly fullSyncs: number;
+}
+
 export interface RingReport {
   readonly clusterName: string;
   readonly reporterId: string;
@@ -64,6 +73,8 @@ export interface RingReport {
   /** The effective quorum of database 0. */
   readonly quorum: { readonly n: number; readonly r: number; readonly w: number };
   readonly partitions: PartitionHealth;
+  /** Null unless REPLICAOF has made the ring read-only. */
+  readonly liveImport: ImportReport | null;
   /** Sorted by name. */
   readonly nodes: readonly NodeReport[];
 }

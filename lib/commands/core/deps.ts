@@ -13,7 +13,7 @@ import type { PlannedChange } from '../../cluster/membership/ring-changes.ts';
 import type { Refusal } from '../../cluster/membership/serving-state.ts';
 import type { PubSub } from '../../cluster/pubsub/pubsub.ts';
 import type { MasterElection } from '../../cluster/sentinel/master-election.ts';
-import type { RingReport } from '../../cluster/status/ring-report.ts';
+import type { ImportReport, RingReport } from '../../cluster/status/ring-report.ts';
 import type { ContextCodec } from '../../model/causal/context.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import type { TransferPlan } from '../../model/ring/layout-changes.ts';
@@ -252,6 +252,8 @@ export interface ImportDeps {
   infoFields(): InfoFields;
   /** The reply of ROLE while an import is active. */
   role(): Reply | undefined;
+  /** Undefined unless an import is active. */
+  report(): ImportReport | undefined;
 }
 
 /** The services available to command handlers, grouped by subject. */

@@ -32,7 +32,7 @@ const ctimePrefix = Buffer.from('\xfa\x05ctime\xc2', 'latin1');
 const temporaryName = /^redynamo-save-[0-9a-f]{16}\.tmp$/;
 /** The node creates and removes these files as it runs, so a dump there would not last. */
 const reservedName =
-  /^(ballast|clean-(files|stop)|commit-log-\d+|hash-trees|identity|last-(backup|save)|unread|watermark)$/;
+  /^(ballast|clean-(files|stop)|commit-log-\d+|hash-trees|identity|import-state|last-(backup|save)|unread|watermark)$/;
 
 export class DumpDirectory {
   readonly #files: DataFiles;

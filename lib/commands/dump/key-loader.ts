@@ -2,6 +2,7 @@
 
 import { RedisError } from '../../base/errors.ts';
 import { expiryTimeMs } from '../../base/runtime/expiry-time.ts';
+import { sleepFor } from '../../base/runtime/interfaces.ts';
 import { isExpired } from '../../model/causal/visibility.ts';
 import { decodeLibraryDump } from '../../redis/rdb/dump.ts';
 import type { DumpedKey, UnsupportedKey } from '../../redis/rdb/dump-file.ts';
@@ -25,6 +26,8 @@ const maxNamedKeys = 20;
 const maxShownKeyBytes = 1024;
 /** Enough to keep all coordinators of a small ring busy. */
 const maxBatchesInFlight = 6;
+/** A refused key is retried for long enough to outlast a failover. */
+const retryDelaysMs = [100, 400, 1500];
 
 export interface DumpSummary {
   readonly keys: number;
@@ -82,7 +85,7 @@ export interface KeyLoaderOptions {
   readonly name: string;
   readonly replaces: boolean;
   readonly progress: LoadProgress;
-  /** Runs a batch of RESTOREs and returns the reply of each. The default does not retry. */
+  /** Runs a batch of RESTOREs and returns the reply of each. The default retries briefly. */
   readonly restore?: (db: number, requests: readonly Args[]) => Promise<readonly Reply[]>;
 }
 
@@ -223,7 +226,12 @@ export class KeyLoader {
    * a key and retry.
    */
   async #restoreOne(db: number, request: Args): Promise<Reply> {
-    const reply = await runInternal(this.#call, db, request);
+    let reply = await runInternal(this.#call, db, request);
+    for (const delayMs of retryDelaysMs) {
+      if (!(reply instanceof ErrorReply && reply.code === 'unavailable')) break;
+      await sleepFor(this.#call.deps.system.timers, delayMs);
+      reply = await runInternal(this.#call, db, request);
+    }
     if (!isCorrupt(reply) || !this.#options.replaces) return reply;
     await runInternal(this.#call, db, buildRequest('del', ...request.slice(1, 2)));
     return runInternal(this.#call, db, request);

@@ -84,8 +84,13 @@ export async function* backupChunks(
   scope: DumpScope = 'everything',
 ): AsyncGenerator<Buffer> {
   requireReads(call);
+  const fullSyncs = call.deps.imports?.report()?.fullSyncs;
   for await (const chunk of dumpChunks(call, id, scope)) {
     requireReads(call);
+    const running = call.deps.imports?.report();
+    // A full synchronization erases the data before it loads the snapshot.
+    if (running && (running.status !== 'streaming' || running.fullSyncs !== fullSyncs))
+      throw new RedisError('ERR the backup may lack keys, because an import is not in sync');
     if (mayLackRecords(call)) {
       throw new RedisError(
         'ERR the backup would lack corrupt or lost records; BGSAVE writes the remaining data',

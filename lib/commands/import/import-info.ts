@@ -1,5 +1,6 @@
 /** Reports a live import in INFO and ROLE, with the fields of a Redis replica where they exist. */
 
+import type { ImportReport } from '../../cluster/status/ring-report.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import type { InfoFields } from '../core/deps.ts';
 import type { ImportProgress, ImportRecord } from './import-state.ts';
@@ -19,6 +20,16 @@ function statusOf({ record, progress }: ImportView): string {
 
 function isSyncing(status: string): boolean {
   return status === 'downloading' || status === 'loading';
+}
+
+export function importReport(view: ImportView): ImportReport {
+  const { record, progress } = view;
+  return {
+    source: `${record.host}:${record.port}`,
+    status: statusOf(view),
+    error: record.failure || progress.error,
+    fullSyncs: progress.fullSyncs,
+  };
 }
 
 export function replicaRole(view: ImportView): Reply {

@@ -10,6 +10,7 @@ import { assert } from '../../base/assert.ts';
 import { RedisError } from '../../base/errors.ts';
 import { noop } from '../../base/maybe-promise.ts';
 import { sleepFor, type Timer } from '../../base/runtime/interfaces.ts';
+import type { ImportReport } from '../../cluster/status/ring-report.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
 import { quorumPolicy } from '../../replication/coordinator/common/quorum-policy.ts';
 import type { CommandContext } from '../core/command.ts';
@@ -20,7 +21,7 @@ import { removeTemporaryFiles } from '../dump/temporary-file.ts';
 import { Follower } from './follower.ts';
 import { ImportCancelled, ImportFailure } from './import-errors.ts';
 import { ImportExchange, type ImportPeers } from './import-exchange.ts';
-import { type ImportView, importInfoFields, replicaRole } from './import-info.ts';
+import { type ImportView, importInfoFields, importReport, replicaRole } from './import-info.ts';
 import {
   defaultOptions,
   type ImportMessage,
@@ -107,6 +108,10 @@ export class LiveImport implements ImportDeps {
 
   role(): Reply | undefined {
     return this.isActive ? replicaRole(this.#view()) : undefined;
+  }
+
+  report(): ImportReport | undefined {
+    return this.isActive ? importReport(this.#view()) : undefined;
   }
 
   follow({ host, port, ...options }: ImportRequest): Promise<'started' | 'unchanged'> {

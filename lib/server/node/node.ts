@@ -241,10 +241,10 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
   };
   const coordination = await Coordination.create(localComponents);
   const readiness = new Readiness(coordination, store, system.clock);
-  const reporter = new RingReporter({ ...localComponents, coordination, readiness });
+  const imports = createImports?.(coordination.members);
+  const reporter = new RingReporter({ ...localComponents, coordination, readiness, imports });
   const backups = await openBackupSchedule(localComponents, readiness);
   const election = createMasterElection({ ...localComponents, coordination, readiness });
-  const imports = createImports?.(coordination.members);
   const components = {
     ...localComponents,
     imports,

@@ -15,7 +15,7 @@ import {
   type PeerId,
   type Transport,
 } from '../../cluster/transport/transport.ts';
-import type { MemberView } from '../../commands/core/deps.ts';
+import type { ImportDeps, MemberView } from '../../commands/core/deps.ts';
 import { withDiskTimeout } from '../../replication/coordinator/common/query-members.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { HintStore } from '../../storage/replica/hint-store.ts';
@@ -35,6 +35,7 @@ interface RingReporterDeps {
   readonly hints: HintStore;
   readonly coordination: Coordination;
   readonly readiness: Readiness;
+  readonly imports: ImportDeps | undefined;
 }
 
 /** `outdated` stands for a live member that does not know the request. */
@@ -78,6 +79,7 @@ export class RingReporter {
       isChanging: topology.isChanging,
       quorum: { n, r, w },
       partitions: assessPartitions(topology.reading, nodes, { n, r, w }),
+      liveImport: this.#deps.imports?.report() ?? null,
       nodes,
     };
   }

@@ -43,6 +43,7 @@ function reportOf(...changes: readonly Partial<NodeReport>[]): RingReport {
     clusterName: '',
     reporterId: '0',
     detachedReason: '',
+    liveImport: null,
     ringVersion: 7,
     isChanging: false,
     quorum,

@@ -134,7 +134,7 @@ describe('dispatcher', () => {
   });
 
   it('avoids per-request error prefixes that client libraries retry or treat as a missing key', () => {
-    const nodeWidePrefixes = new Set(['CLUSTERDOWN', 'LOADING']);
+    const nodeWidePrefixes = new Set(['CLUSTERDOWN', 'LOADING', 'READONLY']);
     const retriedByGoRedis = /^(TRYAGAIN|READONLY|MASTERDOWN|NOREPLICAS)/;
     const phpredisHides = /^(ERR|NOSCRIPT|NOQUORUM|NOGOODSLAVE|WRONGTYPE|BUSYGROUP|NOGROUP)/;
     for (const { code } of errorPrefixes.filter((row) => !nodeWidePrefixes.has(row.code))) {
