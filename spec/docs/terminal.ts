@@ -3,6 +3,7 @@
  * has no compiler, so the npm scripts use the existing build and install nothing. The documented
  * ports are replaced by free ones.
  */
+
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -52,7 +53,7 @@ export class Terminal {
     if (startsServer.test(command)) return this.#startServer(command);
     if (/^kill -9 \d+$/.test(command)) return this.#killFirstNode();
     // The manual shows replies as redis-cli formats them for a terminal.
-    const formatted = command.replace(/^redis-cli (?!.*\|)/, 'redis-cli --no-raw ');
+    const formatted = command.replace(/(?<=^|\| )redis-cli (?!.*\|)/, 'redis-cli --no-raw ');
     // Each command gets a new shell, so an assignment is saved for the following commands.
     const variable = /^(\w+)=/.exec(command)?.[1];
     const save = variable === undefined ? '' : `; declare -p ${variable} >>variables`;

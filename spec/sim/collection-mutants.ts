@@ -60,8 +60,8 @@ export const collectionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/storage/replica/record-writer.ts',
-        find: 'this.#dotSource = { actors, clock };',
-        replace: 'this.#dotSource = { actors: new ElementActorAllocator(actors), clock };',
+        find: 'this.#dotSource = { actors,',
+        replace: 'this.#dotSource = { actors: new ElementActorAllocator(actors),',
       },
     ],
   },

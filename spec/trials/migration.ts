@@ -65,6 +65,8 @@ function migrationTrial(name: string, keys: number): Trial {
       step(`cut over, ${(await source.info('stats')).match(/sync_(full|partial_ok):\d+/g)}`);
       const verified = await runRedynamo(
         'verify',
+        // Redis 8 and Valkey do not replicate a consumer that an empty XAUTOCLAIM creates.
+        '--ignore=consumers',
         `redis://127.0.0.1:${server.port}`,
         '-p',
         `${node.port}`,

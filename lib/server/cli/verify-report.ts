@@ -22,7 +22,8 @@ const descriptions: { readonly [Kind in Finding['kind']]: (finding: Finding) => 
   type: ({ source, ring }) => `a ${source.type} in the source, a ${ring.type} in the ring`,
   value: ({ source }) => `the ${source.type} has different contents`,
   groups: () => 'the consumer groups or their pending entries differ',
-  consumers: () => 'the groups have different idle consumers',
+  consumers: () =>
+    'the groups have different idle consumers, which Redis does not always replicate (see --ignore)',
   deliveries: () => 'the pending entries have different delivery counts',
   expiry: ({ source, ring }) =>
     `${formatExpiry(source)} in the source, ${formatExpiry(ring)} in the ring`,
