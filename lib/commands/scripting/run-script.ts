@@ -4,6 +4,7 @@
  * As in Redis, a script that raises an error keeps its earlier writes. A script that exceeds its
  * time, memory or stack limit is rolled back.
  */
+
 import { isBytes, mapKey } from '../../base/bytes.ts';
 import { peerErrorTexts } from '../../base/error-codes.ts';
 import { notAnInteger, RedisError } from '../../base/errors.ts';
@@ -174,8 +175,7 @@ class ScriptExecution implements ScriptRun {
 
   /**
    * Checks the limits after slow commands, which count as one script step however long they take.
-   * The node can send heartbeats between commands, so the full busy-reply-threshold applies even in
-   * a ring.
+   * The full busy-reply-threshold applies to them even in a ring.
    */
   #checkLimitsAfterCommand(): void {
     const { deps, session } = this.#call;
@@ -237,7 +237,7 @@ class ScriptExecution implements ScriptRun {
     // checkpoints as it passed before, so that each attempt discovers twice as many keys.
     this.#checkpointsLeft += txn?.isSpeculative === true ? -1 : 1;
     if (this.#checkpointsLeft < 0) throw notLoaded;
-    txn?.heartbeat();
+    txn?.heartbeat(Number.POSITIVE_INFINITY);
     if (this.#memoryWatch().isOverLimit()) throw new RedisError(memoryLimitError, 'aborted');
     this.#enforceTimeLimit(timeLimitMs(deps));
   }
@@ -284,7 +284,7 @@ const bytesPerLogLine = 100;
 const logLimitMessage = 'script exceeded its log output limit; further lines are dropped';
 
 /**
- * Script time limit in a ring. Peers would consider a node down if it stayed silent much longer.
+ * Script time limit in a ring. The requests of other nodes would time out behind a much longer script.
  */
 const ringTimeLimitMs = 500;
 
