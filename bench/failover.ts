@@ -1,0 +1,123 @@
+/**
+ * Measures the latency of an open-loop mix while one server fails: on five nodes in strict and in
+ * default mode, and on Redis with two replicas and three Sentinels.
+ *
+ *   npm run bench:failover -- [--rate n] [--report] [strict | default | sentinel ...]
+ *
+ * --report writes bench/results/failover.md and its chart.
+ */
+
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { RequestStream } from '../spec/support/open-loop-load.ts';
+import { root } from '../spec/support/root.ts';
+import { parseOptions } from '../spec/support/script-options.ts';
+import { type Point, renderChartSvg, type Series } from './chart.ts';
+import { type FailoverTarget, faultNames, startFailoverTarget } from './failover-targets.ts';
+
+const { values, positionals } = parseOptions(
+  import.meta.url,
+  { rate: { type: 'string', default: '500' }, report: { type: 'boolean', default: false } },
+  true,
+);
+const [warmUpMs, faultMs, periodMs, bucketMs] = [10_000, 4000, 12_000, 250];
+const keys = 200;
+const script = "return redis.call('INCR', KEYS[1])";
+
+interface Sample {
+  /** From the first fault. */
+  readonly atMs: number;
+  readonly ms: number;
+  readonly hasFailed: boolean;
+}
+
+function commandAt(index: number): readonly [string, ...string[]] {
+  const key = Math.floor(Math.random() * keys);
+  const commands = [
+    ['GET', `s${key}`],
+    ['SET', `s${key}`, 'value'],
+    ['INCR', `c${key}`],
+    ['HGET', `h${key}`, 'f'],
+    ['HSET', `h${key}`, 'f', `${index}`],
+    ['EVAL', script, '1', `e${key}`],
+  ] as const;
+  return commands[index % commands.length] ?? commands[0];
+}
+
+async function measure({ clients, inject }: FailoverTarget): Promise<readonly Sample[]> {
+  const samples: Sample[] = [];
+  const stream: RequestStream = new RequestStream(Number(values.rate), async (index, dueMs) => {
+    const reply = clients[Math.floor(Math.random() * clients.length)]?.call(...commandAt(index));
+    const [{ status }] = await Promise.allSettled([reply]);
+    samples.push({
+      atMs: dueMs - warmUpMs,
+      ms: stream.nowMs - dueMs,
+      hasFailed: status === 'rejected',
+    });
+  });
+  const reach = (ms: number): Promise<void> => sleep(Math.max(0, warmUpMs + ms - stream.nowMs));
+  try {
+    for (const [at, fault] of faultNames.entries()) {
+      await reach(at * periodMs);
+      const undo = await inject(fault);
+      await reach(at * periodMs + faultMs);
+      await undo();
+    }
+    await reach(faultNames.length * periodMs);
+  } finally {
+    await stream.stop();
+  }
+  return samples;
+}
+
+function summarize(
+  samples: readonly Sample[],
+  fromMs: number,
+  forMs: number,
+): { p999: number; errors: number } {
+  const within = samples.filter(({ atMs }) => atMs >= fromMs && atMs < fromMs + forMs);
+  const sorted = within.map(({ ms }) => ms).sort((a, b) => a - b);
+  return {
+    p999: sorted[Math.floor(0.999 * sorted.length)] ?? Number.NaN,
+    errors: within.filter(({ hasFailed }) => hasFailed).length,
+  };
+}
+
+const rows = [
+  `| Target | ${faultNames.join(' | ')} |`,
+  `| --- |${' --- |'.repeat(faultNames.length)}`,
+];
+const series: Series[] = [];
+for (const name of positionals.length > 0 ? positionals : ['strict', 'default', 'sentinel']) {
+  const target = await startFailoverTarget(name);
+  const samples = await measure(target).finally(target.close);
+  // Each window starts early, to include the requests that were in flight.
+  const cells = faultNames.map((_, at) => summarize(samples, at * periodMs - bucketMs, periodMs));
+  rows.push(
+    `| ${name} | ${cells.map(({ p999, errors }) => `${Math.round(p999)} ms, ${errors} errors`).join(' | ')} |`,
+  );
+  const points: Point[] = [];
+  for (let ms = -2000; ms < faultNames.length * periodMs; ms += bucketMs)
+    points.push([ms / 1000, summarize(samples, ms, bucketMs).p999]);
+  series.push({ name, points });
+}
+console.log(rows.join('\n'));
+if (values.report) {
+  const title = 'Latency while one server fails';
+  const marks = faultNames.map((label, at) => ({
+    label,
+    from: (at * periodMs) / 1000,
+    to: (at * periodMs + faultMs) / 1000,
+  }));
+  const panels = [{ y: { label: 'Slowest request (ms)', isLog: true }, series }];
+  const method = `\`npm run bench:failover\` at ${values.rate} requests per second. Each cell gives the p99.9 over ${periodMs / 1000} s, which start with a fault of ${faultMs / 1000} s.`;
+  writeFileSync(
+    join(root, 'bench/results/failover.svg'),
+    renderChartSvg({ title, x: { label: 'Seconds' }, panels, marks }),
+  );
+  writeFileSync(
+    join(root, 'bench/results/failover.md'),
+    `# ${title}\n\n${method}\n\n${rows.join('\n')}\n\n![${title}](failover.svg)\n`,
+  );
+}
