@@ -8,6 +8,8 @@ export type ErrorCode =
   | 'unavailable'
   /** This node is no longer the coordinator. Nothing was written, so the sender may reroute. */
   | 'not-coordinator'
+  /** Ordered commit cannot run the request. Nothing was written. */
+  | 'needs-direct'
   /** The write may or may not have been applied. */
   | 'uncertain'
   /** The disk is full or has failed. Nothing was written. */
@@ -36,6 +38,7 @@ export type ErrorCode =
 /** Peers recognize these errors by their wording, which therefore must not change. */
 export const peerErrorTexts = {
   notCoordinator: 'CLUSTERDOWN this node does not coordinate at the moment',
+  needsDirectCommit: 'CLUSTERDOWN the request needs a direct commit',
   notMember: 'ERR you are no member of this ring',
   duplicateNode: 'TWIN another process runs under your id',
   staleDisk: 'OLDDISK your disk lacks what an earlier process of yours had synced',
@@ -78,6 +81,7 @@ export function defaultErrorCode(text: string): ErrorCode {
 /** Recovers the code of an error that a peer sent. */
 export function decodeErrorCode(text: string): ErrorCode {
   if (text === peerErrorTexts.notCoordinator) return 'not-coordinator';
+  if (text === peerErrorTexts.needsDirectCommit) return 'needs-direct';
   if (text === peerErrorTexts.notMember) return 'not-member';
   const code = defaultErrorCode(text);
   if (code !== 'generic') return code;

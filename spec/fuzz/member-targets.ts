@@ -1,6 +1,7 @@
 /** Fuzz targets for the peer handshake, discovery, gossip and layout agreement messages. */
 
 import { CodecError } from '../../lib/base/byte-reader.ts';
+import { StoreError } from '../../lib/base/errors.ts';
 import {
   decodeGossipMessage,
   encodeBucketDigests,
@@ -69,8 +70,23 @@ import {
   type SavedImport,
 } from '../../lib/commands/import/import-state.ts';
 import { decodeLayout, encodeLayout } from '../../lib/model/ring/layout.ts';
+import { decodeAcceptorRow } from '../../lib/replication/ordered/acceptor-store.ts';
+import {
+  decodeOrderedMessage,
+  decodeOrderedResponse,
+  encodeOrderedMessage,
+  encodeOrderedResponse,
+} from '../../lib/replication/ordered/ordered-messages.ts';
+import { decodePayload } from '../../lib/replication/ordered/payload.ts';
+import { decodeReceipts } from '../../lib/replication/ordered/receipt-log.ts';
 import { healthyVitals, troubledVitals } from '../cluster/status/samples.ts';
 import { memberId } from '../model/ring/arbitraries.ts';
+import {
+  sampleMessages,
+  sampleProposal,
+  sampleReceipts,
+  sampleResponses,
+} from '../replication/ordered/samples.ts';
 import {
   generateArray,
   hashes,
@@ -297,6 +313,29 @@ export const memberTargets: readonly FuzzTarget[] = [
     write: encodeVitals,
     read: decodeVitals,
   }),
+  codecTarget('ordered request', {
+    values: sampleMessages,
+    write: encodeOrderedMessage,
+    read: decodeOrderedMessage,
+  }),
+  codecTarget('ordered response', {
+    values: sampleResponses,
+    write: encodeOrderedResponse,
+    read: decodeOrderedResponse,
+  }),
+  {
+    name: 'proposal payload',
+    corpus: [sampleProposal.payload],
+    errors: [CodecError],
+    read: decodePayload,
+  },
+  { name: 'receipts', corpus: [sampleReceipts], errors: [CodecError], read: decodeReceipts },
+  {
+    name: 'acceptor row',
+    corpus: [Buffer.alloc(57, 1)],
+    errors: [CodecError, StoreError],
+    read: (bytes) => [0, 1, 4000].map((number) => decodeAcceptorRow(number, bytes)),
+  },
   codecTarget('layout', {
     values: [sampleLayout(1, 1), sampleLayout(5), { ...sampleLayout(3), removed: [memberId(9)] }],
     write: encodeLayout,

@@ -3,6 +3,7 @@
 import { simulateAmnesia } from './amnesia.ts';
 import { simulateBootstrap } from './bootstrap.ts';
 import { simulateCarts } from './carts.ts';
+import { simulateConsensus } from './consensus.ts';
 import { simulateCounters } from './counters.ts';
 import { simulateDatabases } from './databases.ts';
 import { simulateHandovers } from './handovers.ts';
@@ -27,6 +28,7 @@ import { type SimOutcome, simulate } from './simulate.ts';
 import { type PlanSizeName, planSizeOf, planSizes } from './sizes.ts';
 import { simulateSloppy } from './sloppy.ts';
 import { simulateStartups } from './startups.ts';
+import { createFailoverPlan, createFencingPlan, createLateProposalPlan } from './strict-plan.ts';
 import { simulateTransfers } from './transfers.ts';
 import { simulateUsers } from './users.ts';
 
@@ -36,9 +38,13 @@ const workloads = {
   amnesia: simulateAmnesia,
   bootstrap: simulateBootstrap,
   carts: simulateCarts,
+  consensus: simulateConsensus,
   counters: simulateCounters,
   databases: simulateDatabases,
+  failovers: (seed: number) => simulateLinear(createFailoverPlan(seed)),
+  fencing: (seed: number) => simulateLinear(createFencingPlan(seed)),
   imports: simulateImports,
+  'late-proposals': (seed: number) => simulateLinear(createLateProposalPlan(seed)),
   'multi-key': simulateMultiKey,
   overwrites: simulateOverwrites,
   queues: simulateQueues,

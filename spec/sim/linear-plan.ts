@@ -2,6 +2,7 @@
  * Derives a linearizability test plan from a seed: a three-node ring, a few clients contending for
  * two keys, and one kind of disturbance, which must not be visible in the replies.
  */
+
 import { type MixName, mixNames, type Request, RequestMix } from '../linearizability/mix.ts';
 import { randomStream, type SeededRandom } from './seeded-random.ts';
 
@@ -19,19 +20,31 @@ export interface LinearStep {
   readonly client: number;
   /** Delay after the previous reply. */
   readonly thinkMs: number;
+  /** The earliest time of the request, from the start of the run. */
+  readonly atMs?: number;
   readonly request: Request;
 }
 
 export interface LinearAction {
   readonly atMs: number;
   readonly forMs: number;
-  readonly kind: 'pause' | 'restart' | 'distance';
+  readonly kind:
+    | ('pause' | 'restart' | 'crash' | 'power' | 'join' | 'leave')
+    | ('distance' | 'one-way' | 'link' | 'isolate' | 'split' | 'hold' | 'reset' | 'lossy');
   readonly node: number;
+  /** The far end of a link. */
+  readonly other?: number;
 }
 
 export interface LinearPlan {
   readonly seed: number;
-  readonly trouble: LinearScenario;
+  readonly trouble: LinearScenario | 'fencing' | 'failover';
+  /** Enables strict mode with this many owners. */
+  readonly strictN?: number;
+  /** If set, only the clients of these nodes may get errors. */
+  readonly mayFail?: readonly number[];
+  /** The reply that the last request must get, as JSON. */
+  readonly lastReply?: string;
   readonly mix: MixName;
   readonly appendfsync: 'always' | 'everysec';
   readonly offsetsMs: readonly number[];

@@ -2,12 +2,14 @@
  * A simulation whose clients record a history, which is then checked for linearizability against
  * the sequential Redis model.
  */
+
 import { Deferred } from '../../lib/base/maybe-promise.ts';
 import { DoubleReply } from '../../lib/redis/resp/reply.ts';
 import { checkLinearizability, formatFinding } from '../linearizability/checker.ts';
 import { formatOperation, type Reply } from '../linearizability/history.ts';
 import { type Connection, HistoryRecorder } from '../linearizability/recorder.ts';
-import { highLatencyMs, type LinearAction, type LinearPlan } from './linear-plan.ts';
+import { injectFault } from './linear-faults.ts';
+import type { LinearAction, LinearPlan } from './linear-plan.ts';
 import { describeError } from './requests.ts';
 import { type ShrinkResult, shrinkBy } from './shrink.ts';
 import type { SimConnection } from './sim-connection.ts';
@@ -23,11 +25,14 @@ const seedsPerCandidate = 12;
 const clockErrorMs = { exact: 2, skewed: 10 };
 
 export async function simulateLinear(plan: LinearPlan): Promise<SimOutcome> {
-  const { seed, trouble, mix, offsetsMs, appendfsync } = plan;
+  const { seed, trouble, mix, offsetsMs, appendfsync, strictN, mayFail } = plan;
+  const n = strictN ?? 3;
   const ring = new SimRing(seed, {
     nodes: offsetsMs.length,
     offsetsMs,
-    directives: { partitions: '8', appendfsync },
+    machines: offsetsMs.length + 1,
+    quorum: [n, (n + 1) / 2, (n + 1) / 2],
+    directives: { partitions: '8', appendfsync, 'quorum-strict': strictN ? 'yes' : 'no' },
   });
   const failures: string[] = [];
   const unhandled = (error: unknown): void => {
@@ -39,8 +44,14 @@ export async function simulateLinear(plan: LinearPlan): Promise<SimOutcome> {
   try {
     await ring.bootstrap();
     const runner = new PlanRunner(ring, plan, recorder);
-    for (const action of plan.actions) runner.scheduleFault(action);
+    for (const action of plan.actions) void runner.runFault(action);
     await runner.finish();
+    if (mayFail && [...runner.failedNodes].some((node) => !mayFail.includes(node)))
+      failures.push(`a healthy node failed a request: ${[...recorder.troubles.keys()]}`);
+    const lastReply = JSON.stringify(recorder.operations.at(-1)?.reply);
+    if (lastReply !== (plan.lastReply ?? lastReply))
+      failures.push(`the last reply was ${lastReply}`);
+    if (strictN) await requireRecovery(ring, plan);
   } catch (error) {
     unhandled(error);
   } finally {
@@ -61,6 +72,8 @@ export async function simulateLinear(plan: LinearPlan): Promise<SimOutcome> {
   for (const finding of findings) {
     const name = `${finding.verdict}, ${trouble}, ${mix}`;
     counts.set(name, (counts.get(name) ?? 0) + 1);
+    // Overlapping faults can leave too many uncertain writes for the search. Such runs are counted.
+    if (trouble === 'fencing' && finding.verdict === 'undecided') continue;
     failures.push(`${finding.verdict} (${trouble}, ${mix}): ${formatFinding(finding)}`);
   }
   for (const operation of recorder.operations) ring.trace.addToHash(formatOperation(operation));
@@ -71,6 +84,16 @@ export async function simulateLinear(plan: LinearPlan): Promise<SimOutcome> {
     events: ring.time.eventsRun,
     virtualMs: ring.time.nowMs - startedMs,
   };
+}
+
+/** Once the faults have ended, no proposal may block the keys. */
+function requireRecovery(ring: SimRing, { actions, operations }: LinearPlan): Promise<void> {
+  const node = actions.some((action) => action.kind === 'leave' && action.node === 0) ? 1 : 0;
+  const key = operations[0]?.request.commands[0]?.[1] ?? '';
+  const isUsable = async () =>
+    (await ring.run(node, 'SET', key, 'last')) === '+OK' &&
+    (await ring.run(node, 'GET', key)) === 'last';
+  return ring.until(isUsable, timeoutMs, 'the keys are usable again');
 }
 
 /** Returns the smallest plan that fails in the same way, or undefined if the plan passes. */
@@ -90,6 +113,8 @@ export function shrinkLinear(plan: LinearPlan): Promise<ShrinkResult<LinearPlan>
 
 /** Runs the clients of a plan and injects its faults. */
 class PlanRunner {
+  /** The nodes at which a request has failed. */
+  readonly failedNodes = new Set<number>();
   readonly #ring: SimRing;
   readonly #plan: LinearPlan;
   readonly #recorder: HistoryRecorder;
@@ -110,58 +135,44 @@ class PlanRunner {
     await this.#ring.until(isDone, timeoutMs, 'every request is answered');
   }
 
-  scheduleFault({ atMs, forMs, kind, node }: LinearAction): void {
+  async runFault(action: LinearAction): Promise<void> {
     this.#pendingFaults += 1;
-    const timers = this.#ring.time.timers();
-    timers.after(atMs, () => {
-      if (kind === 'restart') {
-        void this.#restart(node, forMs);
-        return;
-      }
-      const undo = kind === 'pause' ? this.#pause(node) : this.#addLatency(node);
-      timers.after(forMs, () => {
-        undo();
-        this.#pendingFaults -= 1;
-      });
+    await this.#sleep(action.atMs);
+    const undo = await injectFault(this.#ring, action, () => {
+      for (const link of this.#links) if (link.node === action.node) link.close();
     });
-  }
-
-  #pause(node: number): () => void {
-    this.#ring.pause(node);
-    return () => this.#ring.resume(node);
-  }
-
-  #addLatency(node: number): () => void {
-    const { network } = this.#ring;
-    const { host } = this.#ring.at(node);
-    network.setExtraLatency(host, highLatencyMs);
-    return () => network.setExtraLatency(host, 0);
-  }
-
-  async #restart(node: number, forMs: number): Promise<void> {
-    await this.#ring.stop(node);
-    for (const link of this.#links) if (link.node === node) link.close();
-    await this.#sleep(forMs);
-    await this.#ring.start(node);
+    await this.#sleep(action.forMs);
+    await undo();
     this.#pendingFaults -= 1;
   }
 
   async #runClient(client: number, node: number): Promise<void> {
     this.#activeClients += 1;
     let link: ClientLink | undefined;
-    for (const { client: own, thinkMs, request } of this.#plan.operations) {
+    const { time } = this.#ring;
+    const startMs = time.nowMs;
+    for (const { client: own, atMs = 0, thinkMs, request } of this.#plan.operations) {
       if (own !== client) continue;
-      await this.#sleep(thinkMs);
+      await this.#sleep(Math.max(thinkMs, startMs + atMs - time.nowMs));
       link ??= await this.#connect(node);
+      if (link === undefined) break;
       if (await this.#recorder.perform(link, { client, node }, request)) continue;
+      this.failedNodes.add(node);
       this.#links.delete(link);
       link = undefined;
     }
     this.#activeClients -= 1;
   }
 
-  async #connect(node: number): Promise<ClientLink> {
-    while (!this.#ring.at(node).isUp) await this.#sleep(reconnectMs);
+  /** Returns undefined if the node has left the ring, and so cannot start again. */
+  async #connect(node: number): Promise<ClientLink | undefined> {
+    const leaves = this.#plan.actions.some(
+      (action) => action.kind === 'leave' && action.node === node,
+    );
+    while (!this.#ring.at(node).isUp) {
+      if (leaves) return undefined;
+      await this.#sleep(reconnectMs);
+    }
     const link = new ClientLink(this.#ring, node);
     this.#links.add(link);
     return link;

@@ -10,6 +10,7 @@ import { importMutants } from './import-mutants.ts';
 import { linearMutants } from './linear-mutants.ts';
 import { multiKeyMutants } from './multi-key-mutants.ts';
 import type { Mutant } from './mutant-types.ts';
+import { orderedMutants } from './ordered-mutants.ts';
 import { pipelineMutants } from './pipeline-mutants.ts';
 import { securityMutants } from './security-mutants.ts';
 import { sentinelMutants } from './sentinel-mutants.ts';
@@ -480,6 +481,7 @@ export const mutants: readonly Mutant[] = [
   },
   ...collectionMutants,
   ...importMutants,
+  ...orderedMutants,
   ...counterMutants,
   ...sentinelMutants,
   ...transactionMutants,

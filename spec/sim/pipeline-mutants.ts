@@ -34,7 +34,7 @@ export const pipelineMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/pipeline/locker.ts',
-        find: 'ring.coordinatorOf(slot) !== ring.self',
+        find: 'coordinator !== ring.self',
         replace: '!ring.isOwner(slot)',
       },
       // Misrouting is otherwise too rare to expose the missing lease.

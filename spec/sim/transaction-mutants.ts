@@ -71,9 +71,9 @@ export const transactionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/pipeline/leases.ts',
-        find: 'await transport.call(\n        peer,\n        transactionKinds.acquireLease,\n        body,\n        settings().timeoutMs,\n      );',
+        find: 'const call = transport.call(peer, transactionKinds.acquireLease, body, settings().timeoutMs);',
         replace:
-          'await this.#deps.throttle.run(recordKeys[0].slot, () =>\n        transport.call(peer, transactionKinds.acquireLease, body, settings().timeoutMs),\n      );',
+          'const call = this.#deps.throttle.run(recordKeys[0].slot, () =>\n        transport.call(peer, transactionKinds.acquireLease, body, settings().timeoutMs),\n      );',
       },
       // Otherwise the throttle would notice the deadlock and raise its limit.
       {

@@ -1,14 +1,16 @@
 /**
  * Linearizability trials. Clients on all nodes of a three-node ring contend for a few keys while
  * the ring is healthy or has a mild fault: pauses, clean restarts or clock skew. The history of
- * each round is checked against a model of a single Redis server.
+ * each round is checked against a model of a single Redis server. Strict mode is checked under severe faults, on five nodes too.
  */
+
 import { checkLinearizability, formatFinding } from '../linearizability/checker.ts';
 import { recordHistory } from '../linearizability/socket-clients.ts';
 import { SeededRandom } from '../sim/seeded-random.ts';
 import { type RingProcess, readInfoField } from '../support/ring-process.ts';
 import { sleep } from './sleep.ts';
-import type { Trial, TrialReport } from './trial.ts';
+import type { Trial, TrialOptions, TrialReport } from './trial.ts';
+import type { TrialHarness } from './trial-harness.ts';
 
 const nodes = 3;
 const maxShown = 5;
@@ -50,30 +52,82 @@ export const linearizabilityTrials: readonly Trial[] = Object.entries(injectors)
     summary: `checks that a ring is linearizable: ${fault} (--minutes, --seed)`,
     fixtures: fault === 'clocks' ? ['clocks'] : [],
 
-    async run(report: TrialReport, lab, { minutes = 1, seed }) {
+    async run(report: TrialReport, lab, options) {
       const hasClockSkew = fault === 'clocks';
       const prepare = async (_: unknown, index: number): Promise<void> => {
         if (hasClockSkew) lab.clocks.set(index, (index - 1) * offsetMs);
       };
       const ring = await lab.start({ nodes, prepare });
-      const rounds = new Rounds(ring, inject, hasClockSkew);
-      const endMs = performance.now() + minutes * 60_000;
-      for (let next = seed; performance.now() < endMs; next += 1) await rounds.run(next);
-      report.log(rounds.summary);
-      report.check(
-        rounds.violations === 0,
-        'all histories are linearizable',
-        `${rounds.violations} violations`,
-      );
+      await runRounds(new Rounds(ring, inject, hasClockSkew), report, options);
     },
   }),
 );
+
+/** Starts one or two faults that outlast the failure detector. */
+async function injectSevereFaults(
+  { links, ring }: TrialHarness,
+  random: SeededRandom,
+): Promise<void> {
+  const [one = 0, ...others] = random.shuffled([...ring.nodes.keys()]);
+  const [other = 0] = others;
+  const victim = random.below(ring.nodes.length);
+  const networkFault = random.pick<(isCut: boolean) => unknown>([
+    (isCut) => links.set(one, other, { isCut }),
+    (isCut) => links.setBetween([one], [other], { isCut }),
+    (isCut) => links.setBetween([one], others, { isCut }),
+    (isCut) => links.setBetween([one, other], others.slice(1), { isCut }),
+  ]);
+  const processFault = random.pick<(isOn: boolean) => unknown>([
+    (isOn) => ring.node(victim).kill(isOn ? 'SIGSTOP' : 'SIGCONT'),
+    (isOn) => (isOn ? ring.node(victim).kill() : ring.restart(victim)),
+  ]);
+  const faults = random.shuffled([networkFault, processFault]).slice(random.below(2));
+  await Promise.all(
+    faults.map(async (setFault) => {
+      await sleep(random.between(100, 600));
+      await setFault(true);
+      await sleep(random.between(300, 2500));
+      await setFault(false);
+    }),
+  );
+  await ring.waitUntilAllUp();
+}
+
+export const strictTrials: readonly Trial[] = [3, 5].map((size) => ({
+  name: `strict-${size}`,
+  summary: `checks that strict mode on ${size} nodes is linearizable under kills, pauses and cuts (--minutes, --seed)`,
+  fixtures: ['links'],
+  async run(report, harness, options) {
+    const ring = await harness.start({ nodes: size, directives: ['--quorum-strict', 'yes'] });
+    await runRounds(
+      new Rounds(ring, (_, random) => injectSevereFaults(harness, random), false, true),
+      report,
+      options,
+    );
+  },
+}));
+
+async function runRounds(
+  rounds: Rounds,
+  report: TrialReport,
+  { minutes = 1, seed }: TrialOptions,
+): Promise<void> {
+  const endMs = performance.now() + minutes * 60_000;
+  for (let next = seed; performance.now() < endMs; next += 1) await rounds.run(next);
+  report.log(rounds.summary);
+  report.check(
+    rounds.violations === 0,
+    'all histories are linearizable',
+    `${rounds.violations} violations`,
+  );
+}
 
 class Rounds {
   violations = 0;
   readonly #ring: RingProcess;
   readonly #inject: InjectFault;
   readonly #hasClockSkew: boolean;
+  readonly #isStrict: boolean;
   readonly #errorCounts = new Map<string, number>();
   #rounds = 0;
   #operations = 0;
@@ -85,7 +139,8 @@ class Rounds {
    */
   #skipped = 0;
 
-  constructor(ring: RingProcess, inject: InjectFault, hasClockSkew: boolean) {
+  constructor(ring: RingProcess, inject: InjectFault, hasClockSkew: boolean, isStrict = false) {
+    this.#isStrict = isStrict;
     this.#ring = ring;
     this.#inject = inject;
     this.#hasClockSkew = hasClockSkew;
@@ -103,7 +158,7 @@ class Rounds {
 
   async run(seed: number): Promise<void> {
     const random = new SeededRandom(seed);
-    const isBusyRound = seed % busyRoundInterval === 0;
+    const isBusyRound = !this.#isStrict && seed % busyRoundInterval === 0;
     const isEager = random.chance(0.5);
     const before = await this.#suspicions();
     const until = this.#inject(this.#ring, random);
@@ -113,14 +168,17 @@ class Rounds {
       Array.from({ length: groups }, (_, group) =>
         recordHistory({
           ...{ seed: seed * 100 + group, requests: isBusyRound ? 10 : 40, until },
-          clients: Array.from({ length: clients }, (__, client) => client % nodes),
+          clients: Array.from(
+            { length: clients },
+            (__, client) => client % this.#ring.nodes.length,
+          ),
           portOf: (node) => this.#ring.node(node).port,
           maxThinkMs: isEager && !isBusyRound ? 1 : 10,
         }),
       ),
     );
     this.#rounds += 1;
-    const isSkipped = (await this.#suspicions()) !== before;
+    const isSkipped = !this.#isStrict && (await this.#suspicions()) !== before;
     if (isSkipped) this.#skipped += 1;
     const errorMs = this.#hasClockSkew ? clockErrorMs.apart : clockErrorMs.exact;
     const clocks = {

@@ -58,6 +58,7 @@ const capabilityNames = [
   'sloppy-writes',
   'counters',
   'operator-tools',
+  'ordered-commit',
 ] as const;
 export type Capability = (typeof capabilityNames)[number];
 

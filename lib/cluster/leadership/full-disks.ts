@@ -6,6 +6,7 @@
  * errors. Otherwise it keeps coordinating so that data can be deleted, and commands that would add
  * data to it are refused before they execute. A single node is the simplest instance of that case.
  */
+
 import { slotOf } from '../../model/ring/slots.ts';
 import type { DiskSpace } from '../../storage/engine/disk-space.ts';
 import type { RingView } from './ring-view.ts';
@@ -80,20 +81,20 @@ export class FullDisks {
 
   #needsFullMember(keys: readonly Buffer[], db: number): boolean {
     const { ring, w } = this.#options;
-    if (!ring.active.some((member) => this.#isFull(member))) return false;
+    if (!ring.active.some((member) => this.isFull(member))) return false;
     const writable = this.#countWritable();
     if (writable < w(db)) return true;
     // A full coordinator is about to step down.
     if (writable >= w(0) && ring.active.length - writable < ring.n) return false;
-    return keys.some((key) => this.#isFull(ring.coordinatorOf(slotOf(key)) ?? ring.self));
+    return keys.some((key) => this.isFull(ring.coordinatorOf(slotOf(key)) ?? ring.self));
   }
 
   #countWritable(): number {
     const { ring } = this.#options;
-    return ring.active.filter((member) => !ring.isDown(member) && !this.#isFull(member)).length;
+    return ring.active.filter((member) => !ring.isDown(member) && !this.isFull(member)).length;
   }
 
-  #isFull(member: number): boolean {
+  isFull(member: number): boolean {
     const { space, ring } = this.#options;
     if (member === ring.self) return space.isFull;
     return this.#fullPeers.has(member) && !ring.isDown(member);

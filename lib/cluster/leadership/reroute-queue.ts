@@ -18,7 +18,7 @@ const pollMs = 10;
 export interface RerouteQueueDeps {
   readonly system: Pick<System, 'clock' | 'timers'>;
   /** Returns the slot's coordinator, or undefined if no owner is coordinating. */
-  coordinatorOf(slot: number): number | undefined;
+  coordinatorOf(slot: number, isOrdered?: boolean): number | undefined;
   /** The layout version used for routing. Coordinators reject older versions. */
   layout(): number;
   /** True if the slot is expected to have a coordinator again shortly (see `vacancy.ts`). */
@@ -40,6 +40,7 @@ export interface RerouteTicket {
   readonly sinceMs: number;
   /** True if the request never runs without a lease, so it need not await this node's transitions. */
   readonly alwaysLeases?: boolean;
+  readonly isOrdered?: boolean;
 }
 
 interface Waiter {
@@ -63,11 +64,11 @@ export class RerouteQueue {
   }
 
   /** True if the request may be sent now without overtaking earlier requests on its slots. */
-  canSend({ alwaysLeases, sequence, slots }: RerouteTicket): boolean {
+  canSend({ alwaysLeases, isOrdered, sequence, slots }: RerouteTicket): boolean {
     for (const slot of slots) {
       if (this.#earliest.size > 0 && (this.#earliest.get(slot) ?? sequence) < sequence)
         return false;
-      const coordinator = this.#deps.coordinatorOf(slot);
+      const coordinator = this.#deps.coordinatorOf(slot, isOrdered);
       if (coordinator === undefined && this.#deps.expectsCoordinator(slot)) return false;
       if (this.#countOf(slot) === 0) continue;
       if (this.#inFlight[slot * fields + 1] !== (coordinator ?? noCoordinator)) return false;
@@ -79,12 +80,13 @@ export class RerouteQueue {
   }
 
   /** Counts a request that is sent in this tick as in flight until `end`. */
-  begin({ slots }: RerouteTicket): void {
+  begin({ isOrdered, slots }: RerouteTicket): void {
     for (const slot of slots) {
       const count = this.#countOf(slot);
       this.#inFlight[slot * fields] = count + 1;
       if (count > 0) continue;
-      this.#inFlight[slot * fields + 1] = this.#deps.coordinatorOf(slot) ?? noCoordinator;
+      this.#inFlight[slot * fields + 1] =
+        this.#deps.coordinatorOf(slot, isOrdered) ?? noCoordinator;
       this.#inFlight[slot * fields + 2] = this.#deps.layout();
     }
   }

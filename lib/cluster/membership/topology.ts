@@ -61,6 +61,8 @@ export class Topology {
    */
   #hasRetired = false;
   #isWiped = false;
+  /** The oldest layout in which this node holds a proposal that a majority may not have applied. */
+  oldestOpenLayout: () => number = () => Number.POSITIVE_INFINITY;
   #adopting: Deferred<void> | undefined;
   #known: { readonly members?: readonly Member[]; readonly ids: ReadonlySet<PeerId> } = {
     ids: new Set(),
@@ -154,7 +156,26 @@ export class Topology {
     return this.newest.removed.includes(id);
   }
 
+  /** Open proposals hold back a change, because only the old owners know them (rule: proposal recovery). */
   get progress(): LayoutProgress {
+    const { adopted, complete, reading, oldest } = this.#ownProgress;
+    const limit = this.isChanging ? Math.max(oldest, this.oldestOpenLayout()) : adopted;
+    return {
+      adopted,
+      complete: Math.min(complete, limit),
+      reading: Math.min(reading, limit),
+      oldest,
+    };
+  }
+
+  /** Call when `oldestOpenLayout` may have increased. */
+  recheck(): void {
+    const before = this.#table;
+    this.#advance();
+    if (this.#table !== before) this.#notify();
+  }
+
+  get #ownProgress(): LayoutProgress {
     const { pending, reading } = this.#table;
     const adopted = this.newest.version;
     const complete = pending.length === 0 ? adopted : this.#completeBefore;
@@ -393,7 +414,7 @@ export class Topology {
     this.#nextTable = change(this.#nextTable);
     const membership = { identity: this.identity, ring: this.#nextTable };
     return saveRing(this.#store, membership, this.#system).then(() => {
-      const before = this.progress;
+      const before = this.#ownProgress;
       this.#table = change(this.#table);
       onApplied(before);
       this.#advance();

@@ -15,6 +15,9 @@ export interface NodeVitals {
   readonly storageBytes: number;
   readonly records: number;
   readonly hints: number;
+  /** As `slot_elections` and `incomplete_loads` in INFO. */
+  readonly elections: number;
+  readonly incompleteLoads: number;
   /** Partitions that the node has yet to receive. */
   readonly pendingPartitions: number;
   readonly isChanging: boolean;

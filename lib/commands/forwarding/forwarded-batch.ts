@@ -29,7 +29,7 @@ import { fromMapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
 import { encodeReply, readReply } from '../../redis/resp/reply-codec.ts';
-import type { RemoteTransaction } from '../../replication/transactions/transaction.ts';
+import type { RemoteTransaction, UnackedPop } from '../../replication/transactions/transaction.ts';
 import type { CommandContext, QueuedCommand } from '../core/command.ts';
 import { recordWriteForWait } from '../keyspace/key-effects.ts';
 import type { ChangeWatch } from '../notifications/client-tracking.ts';
@@ -140,8 +140,11 @@ function rulesForScripts(
   return user.permissions;
 }
 
-export function encodeResponse({ deps, session }: CommandContext, reply: Reply): Buffer {
-  const { unackedPops = [] } = session;
+export function encodeResponse(
+  { deps, session }: CommandContext,
+  reply: Reply,
+  unackedPops: readonly UnackedPop[] = session.unackedPops ?? [],
+): Buffer {
   const encoded = encodeReply(reply, deps.health.heartbeat, true);
   const readKeys = session.caching?.collected;
   if (unackedPops.length === 0 && readKeys === undefined) return encoded;

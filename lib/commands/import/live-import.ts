@@ -12,7 +12,7 @@ import { noop } from '../../base/maybe-promise.ts';
 import { sleepFor, type Timer } from '../../base/runtime/interfaces.ts';
 import type { ImportReport } from '../../cluster/status/ring-report.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
-import { quorumPolicy } from '../../replication/coordinator/common/quorum-policy.ts';
+import { soleWriterPolicy } from '../../replication/coordinator/common/quorum-policy.ts';
 import type { CommandContext } from '../core/command.ts';
 import type { ImportDeps, ImportRequest, InfoFields, LoadProgress } from '../core/deps.ts';
 import { flushDataset, isDatasetEmpty } from '../dump/dataset.ts';
@@ -373,5 +373,5 @@ export class LiveImport implements ImportDeps {
 function createReplayContext(parent: CommandContext): CommandContext {
   const call = createInternalContext(parent, withReplayCommands(parent.canonicalCommands));
   call.session.isReplaying = true;
-  return { ...call, policy: quorumPolicy(true, 'nowhere') };
+  return { ...call, policy: soleWriterPolicy };
 }

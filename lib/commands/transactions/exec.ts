@@ -29,7 +29,10 @@ import { watchedKeysChanged } from './key-versions.ts';
 import { collectExecReply, startSequentialExec } from './sequential-exec.ts';
 
 export interface ExecBatch
-  extends Pick<TransactionOptions<Reply>, 'deadlineMs' | 'otherwise' | 'remote' | 'traits'> {
+  extends Pick<
+    TransactionOptions<Reply>,
+    'deadlineMs' | 'encodeResult' | 'otherwise' | 'remote' | 'traits'
+  > {
   readonly watched: readonly WatchedKey[];
   readonly queue: readonly QueuedCommand[];
   /** If true, only as many commands run as fit into one time slice. */
@@ -149,6 +152,7 @@ export function runBatch(call: CommandContext, batch: ExecBatch): MaybePromise<R
     target: undefined,
     otherwise: batch.otherwise,
     deadlineMs: batch.deadlineMs,
+    encodeResult: batch.encodeResult,
   };
   return submitTransaction(call, options, (txn) => {
     session.db = db;

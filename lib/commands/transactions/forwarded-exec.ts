@@ -4,7 +4,8 @@ import { hasCode, RedisError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { isPromise } from '../../base/maybe-promise.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
-import type { TransactionTraits } from '../../replication/transactions/transaction.ts';
+import { CommittedEarlier } from '../../replication/coordinator/common/request-identity.ts';
+import type { TransactionTraits, UnackedPop } from '../../replication/transactions/transaction.ts';
 import type { CommandContext, CommandIndex, QueuedCommand } from '../core/command.ts';
 import type { CommandDeps } from '../core/deps.ts';
 import { decodeBatch, encodeResponse, isNodeIndependent } from '../forwarding/forwarded-batch.ts';
@@ -41,11 +42,16 @@ export function runForwardedBatch(
   };
   // The sender may reroute a refusal, and relays any other error to its client.
   const respondWithError = (error: unknown): MaybePromise<Buffer> => {
-    if (hasCode(error, 'not-coordinator')) throw error;
+    if (error instanceof CommittedEarlier) return error.result;
+    if (hasCode(error, 'not-coordinator') || hasCode(error, 'needs-direct')) throw error;
     return respond(toErrorReply(error));
   };
+  const encodeResult =
+    traits?.identity &&
+    ((reply: unknown, pop: UnackedPop | undefined) =>
+      encodeResponse(call, reply as Reply, pop ? [pop] : []));
   try {
-    const reply = runBatch(call, { watched, queue, traits, deadlineMs, mayStop });
+    const reply = runBatch(call, { watched, queue, traits, deadlineMs, mayStop, encodeResult });
     return isPromise(reply) ? reply.then(respond, respondWithError) : respond(reply);
   } catch (error) {
     return respondWithError(error);

@@ -215,7 +215,7 @@ export function readAtomically(
   const args = retainArguments(borrowedArgs);
   const keys = args.slice(1);
   const readUnlocked = (): MaybePromise<AtomicReadResult> =>
-    access.readGroup(session.db, keys, session.r);
+    access.readGroup(session.db, keys, session.r, call.policy?.strict);
   const toReply = (result: AtomicReadResult): MaybePromise<Reply> => {
     if (typeof result === 'string') return read.handler(call, args);
     for (let at = 0; at < keys.length; at += 1) countLookup(call, argument(keys, at), result[at]);

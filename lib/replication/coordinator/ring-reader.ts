@@ -4,6 +4,7 @@ import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import type { WaitTracker } from '../../base/runtime/wait-tracker.ts';
+import type { FullDisks } from '../../cluster/leadership/full-disks.ts';
 import type { InFlight } from '../../cluster/leadership/in-flight.ts';
 import type { FailedPeerDrain } from '../../cluster/leadership/peer-drain.ts';
 import type { RerouteQueue } from '../../cluster/leadership/reroute-queue.ts';
@@ -13,7 +14,7 @@ import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import type { Record } from '../../model/causal/record.ts';
 import { isSameSet } from '../../model/ring/preference-list.ts';
 import { slotOf } from '../../model/ring/slots.ts';
-import type { VisibleValue } from '../../model/strings/update.ts';
+import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import type { Element } from '../../storage/engine/element-keys.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { KeyLocator, RecordKey } from '../../storage/records/record-key.ts';
@@ -21,6 +22,8 @@ import type { HintStore } from '../../storage/replica/hint-store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import { clusterDatabase } from '../../storage/replica/rows/slot-counts.ts';
 import type { KeyScanner } from '../../storage/replica/scanner.ts';
+import type { AcceptorStore } from '../ordered/acceptor-store.ts';
+import type { Failover } from '../ordered/failover.ts';
 import type {
   AtomicReadResult,
   DatabaseCounts,
@@ -39,6 +42,7 @@ import type { LeadershipView, OperationSettings, SlotHashes, TermsView } from '.
 import type { ExpiryBarrier } from './common/expiry-barrier.ts';
 import type { OperationCounts } from './common/operation-counts.ts';
 import type { Quorum } from './common/quorum-policy.ts';
+import { usesOrderedCommit } from './common/quorum-policy.ts';
 import { ownerRoutes } from './common/routes.ts';
 import type { SloppyWriteTracker } from './common/sloppy-write-tracker.ts';
 import type { Throttle } from './common/throttle.ts';
@@ -49,6 +53,7 @@ import { countKeyReplicas } from './key-replica-count.ts';
 import type { MasterSlots } from './master-slots.ts';
 import { AtomicReads } from './reads/atomic-reads.ts';
 import { countSiblings, type DigestReads } from './reads/digest-reads.ts';
+import { emptyUpdate, readStrictly } from './reads/strict-read.ts';
 import { flushRing } from './ring-flush.ts';
 import { countRingKeys, randomKeyOfRing, scanRing } from './ring-scan.ts';
 import { countSlotReplicas } from './slot-replica-count.ts';
@@ -58,6 +63,9 @@ export interface ReplicationComponents {
   readonly system: System;
   readonly store: Store;
   readonly damage: DamageTracker;
+  readonly acceptorStore: AcceptorStore;
+  readonly failover: Failover;
+  readonly fullDisks: Pick<FullDisks, 'isFull'>;
   readonly sloppyWrites: SloppyWriteTracker;
   readonly transport: Transport;
   readonly ring: RingView;
@@ -106,6 +114,8 @@ export interface ReplicationComponents {
 export interface RingReaderOptions {
   /** True for reads that are part of an admitted command, which could deadlock in the throttle. */
   readonly isNested: boolean;
+  /** Runs a strict write as part of a read that was admitted already. */
+  update(recordKey: RecordKey, update: Update): MaybePromise<unknown>;
   /**
    * In Redis Cluster mode, restricts scans and counts to this node's slots. Otherwise they cover
    * the ring.
@@ -139,7 +149,19 @@ export class RingReader implements KeyspaceReader, GroupReader {
     counts.reads += 1;
     const recordKey = locator.locate(db, key);
     const r = options?.r ?? this.quorum(db).r;
+    if (usesOrderedCommit(this.#deps, db, options?.strict, r))
+      return this.#readStrictly(recordKey, r);
     return this.#run(recordKey, () => this.#reads.read(recordKey, r, options?.strict));
+  }
+
+  #readStrictly(recordKey: RecordKey, r: number): MaybePromise<VisibleValue | undefined> {
+    return this.#run(recordKey, () =>
+      readStrictly(
+        this.#deps,
+        () => this.#reads.readRecord(recordKey, r, true),
+        () => this.#options.update(recordKey, emptyUpdate),
+      ),
+    );
   }
 
   readRecord(db: number, key: Buffer, options?: ReadOptions): MaybePromise<Record | undefined> {
@@ -181,8 +203,11 @@ export class RingReader implements KeyspaceReader, GroupReader {
     db: number,
     keys: readonly Buffer[],
     r: number | undefined,
+    strict?: boolean,
   ): MaybePromise<AtomicReadResult> {
     const { counts, locator } = this.#deps;
+    // Only a transaction sees the open proposals of all the keys.
+    if (usesOrderedCommit(this.#deps, db, strict, r)) return 'contended';
     counts.reads += keys.length;
     const recordKeys = keys.map((key) => locator.locate(db, key));
     return this.#atomicReads.read(recordKeys, r ?? this.quorum(db).r);

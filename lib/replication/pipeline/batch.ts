@@ -9,6 +9,7 @@ import type { OperationCohort } from '../../cluster/leadership/in-flight.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import { distinctKeys } from '../../storage/records/record-key.ts';
 import type { Lease } from './leases.ts';
+import type { OrderedState } from './ordered-state.ts';
 import type { WriteRequest } from './write-request.ts';
 
 /** Any more requests would miss their time slice and be loaded repeatedly. */
@@ -25,6 +26,7 @@ export interface BatchOwner {
 export class Batch {
   readonly requests: readonly WriteRequest[];
   readonly first: WriteRequest;
+  readonly isOrdered: boolean;
   /** The distinct keys of the requests. */
   readonly recordKeys: readonly RecordKey[];
   /** The highest R among the requests that read, and whether any uses the default. */
@@ -35,6 +37,9 @@ export class Batch {
   readonly owner: BatchOwner | undefined;
   /** Set if the keys were locked through a lease. */
   lease: Lease | undefined;
+  /** Set by the claim stage: the uncommitted writes, and the release of that stage's locks. */
+  ordered: OrderedState | undefined;
+  unclaim: (() => void) | undefined;
   /** On a fallback, the owner on whose behalf it executes. */
   hintTarget: number | undefined;
   /** When the batch began to acquire its locks, on the monotonic clock. */
@@ -51,9 +56,10 @@ export class Batch {
     this.requests = requests;
     this.first = requests[0] as WriteRequest;
     this.owner = owner;
-    for (const { access, r, usesSummaries } of requests) {
+    this.isOrdered = this.first.isOrdered;
+    for (const { access, isOrdered, r, usesSummaries } of requests) {
       this.usesSummaries &&= usesSummaries;
-      if (access !== 'modify') continue;
+      if (access !== 'modify' && !isOrdered) continue;
       if (r === undefined) this.usesDefaultR = true;
       else this.maxR = Math.max(this.maxR, r);
     }
@@ -74,6 +80,7 @@ export class Batch {
 
   /** Releases the locks. */
   finish(): void {
+    this.unclaim?.();
     this.owner?.onBatchDone(this);
     this.decisions?.end();
     this.inFlight?.end();
@@ -85,7 +92,8 @@ export function nextBatchSize(queue: readonly WriteRequest[]): number {
   const limit = Math.min(queue.length, maxBatchSize);
   let keyCount = 0;
   for (let at = 0; at < limit; at += 1) {
-    const { recordKeys, runsAlone } = queue[at] as WriteRequest;
+    const { isOrdered, recordKeys, runsAlone } = queue[at] as WriteRequest;
+    if (isOrdered !== queue[0]?.isOrdered) return at;
     keyCount += recordKeys.length;
     if (runsAlone || keyCount > maxBatchKeys) return Math.max(1, at);
   }

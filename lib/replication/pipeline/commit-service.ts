@@ -36,14 +36,15 @@ export function storeCommits(
   return storeTransactions(deps, from, decodeCommits(body, deps.replica.rows.heartbeat));
 }
 
-/** Resolves with the `commitStatus` of each transaction. */
-function storeTransactions(
+/** Resolves with the `commitStatus` of each transaction. `ifFits` refuses those that need too much space. */
+export function storeTransactions(
   deps: CommitServiceDeps,
   from: PeerId,
   transactions: readonly CommittedTransaction[],
+  ifFits = true,
 ): Deferred<Buffer> {
   const { replica } = deps;
-  const message = new IncomingCommits(deps, from, transactions.length);
+  const message = new IncomingCommits(deps, from, transactions.length, ifFits);
   if (transactions.length > 1)
     replica.prefetchOf(transactions.map(({ records }) => records[0] as CommittedRecord));
   replica.elements.asRemoteWrite(from, () => {
@@ -58,11 +59,13 @@ class IncomingCommits implements CommitWaiter {
   readonly response: Deferred<Buffer> = new Deferred<Buffer>();
   readonly #deps: CommitServiceDeps;
   readonly #from: PeerId;
+  readonly #ifFits: boolean;
   readonly #statuses: Buffer;
   /** The transactions that are not committed yet, plus one until all have been started. */
   #awaited: number;
 
-  constructor(deps: CommitServiceDeps, from: PeerId, count: number) {
+  constructor(deps: CommitServiceDeps, from: PeerId, count: number, ifFits: boolean) {
+    this.#ifFits = ifFits;
     this.#deps = deps;
     this.#from = from;
     this.#statuses = allocPooled(count);
@@ -121,7 +124,7 @@ class IncomingCommits implements CommitWaiter {
         // Ending the lease starts the next writes, which must not count as part of this one.
         if (leaseId !== 0) void Promise.resolve().then(() => applied.resolve());
       };
-      return store.merge(incoming, onApplied, this.#from, true);
+      return store.merge(incoming, onApplied, this.#from, this.#ifFits);
     };
     const refuse = (error: unknown): void => {
       applied.resolve();

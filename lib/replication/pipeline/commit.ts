@@ -36,6 +36,8 @@ export interface ExecutedTransaction extends CommitWaiter {
   value: unknown;
   /** Set by the commit if the popped elements await their delivery. */
   pop: UnackedPop | undefined;
+  /** The requests that share the transaction, with their results. */
+  results(): readonly { readonly request: WriteRequest; readonly value: unknown }[];
 }
 
 /** Thrown by a commit that cannot reach W until a newly joined node is up. */

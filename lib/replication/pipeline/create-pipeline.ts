@@ -6,13 +6,17 @@ import { msToClockTicks } from '../../model/causal/hybrid-clock.ts';
 import type { Coordinator } from '../coordinator/common/coordinator.ts';
 import { RequestBatcher } from '../coordinator/common/request-batcher.ts';
 import type { ReplicationComponents } from '../coordinator/ring-reader.ts';
+import type { Consensus } from '../ordered/consensus.ts';
+import { SlotHoldings } from '../ordered/slot-holdings.ts';
 import type { UnackedPops } from '../transactions/unacked-pops.ts';
 import type { DirectCommitDeps } from './direct-commit.ts';
 import { DirectCommit } from './direct-commit.ts';
 import { KeyRequest } from './key-request.ts';
 import { LeaseClient } from './leases.ts';
 import { LocalCommit } from './local-commit.ts';
+import { LockTable } from './lock-table.ts';
 import { createRingBackend, createSingleNodeBackend } from './node-transactions.ts';
+import { OrderedCommit } from './ordered-commit.ts';
 import { pipelineKinds } from './peer-kinds.ts';
 import { PendingCommits } from './pending-commits.ts';
 import type { PipelineDeps } from './pipeline.ts';
@@ -22,7 +26,11 @@ export interface PipelineComponents
   extends Pick<PipelineDeps, 'forwarder' | 'locks' | 'quorum' | 'isSingleNode' | 'holdsOnlyCopy'> {
   /** Runs the operations that a transaction cannot run on its own records. */
   readonly outside: Coordinator;
-  readonly unackedPops: Pick<UnackedPops, 'trackLocal' | 'trackCoordinated'>;
+  readonly unackedPops: Pick<
+    UnackedPops,
+    'create' | 'trackCreated' | 'trackLocal' | 'trackCoordinated'
+  >;
+  readonly consensus: Consensus;
 }
 
 export function createPipeline(
@@ -50,9 +58,12 @@ export function createPipeline(
     ...components,
     commitMessages: new RequestBatcher(node, pipelineKinds.commit),
     pendingCommits: new PendingCommits(),
+    claimed: new LockTable(),
+    holdings: new SlotHoldings(components.consensus.proposer),
     records: replica.staging,
     secondRound,
   };
+  const direct = new DirectCommit(deps);
   const pipeline: WritePipeline = new WritePipeline({
     ...deps,
     leases: new LeaseClient(deps, components.locks),
@@ -60,7 +71,11 @@ export function createPipeline(
       singleNode: createSingleNodeBackend(node, components.outside),
       ring: createRingBackend(node, components.outside),
     },
-    commits: { singleNode: new LocalCommit(deps), ring: new DirectCommit(deps) },
+    commits: {
+      singleNode: new LocalCommit(deps),
+      ring: direct,
+      ordered: new OrderedCommit(deps, direct),
+    },
   });
   return pipeline;
 }

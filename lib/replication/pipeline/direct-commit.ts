@@ -47,7 +47,7 @@ export class DirectCommit implements Commit {
     this.#refuseUnlessReachable(executed, w);
     if (executed.batch?.hintTarget !== undefined) this.#admitOnFallback(executed);
     const pop = this.#trackPop(executed);
-    const reads = this.#awaitReads(executed);
+    const reads = this.awaitReads(executed);
     if (rows.length > 0 && flushes.size === 0 && reads === undefined) {
       new QuorumCommit(this.#deps, executed, w, pop, executed).start();
       return;
@@ -110,7 +110,7 @@ export class DirectCommit implements Commit {
   }
 
   /** Returns a wait for each record that the transaction only read and W nodes may not hold yet. */
-  #awaitReads({ read, request, rows }: ExecutedTransaction): MaybePromise<unknown>[] | undefined {
+  awaitReads({ read, request, rows }: ExecutedTransaction): MaybePromise<unknown>[] | undefined {
     // Writes to the only key follow that key's earlier writes to each owner.
     const followsEarlier = read.length === 1 && rows.length > 0;
     let waits: MaybePromise<unknown>[] | undefined;

@@ -74,6 +74,10 @@ export class Execution implements ExecutedTransaction {
     return true;
   }
 
+  results(): ReturnType<ExecutedTransaction['results']> {
+    return [this, ...this.#edits];
+  }
+
   setWrites(txn: TransactionAttempt, rows: readonly StagedRow[]): void {
     const { view } = txn;
     this.rows = rows;
@@ -107,7 +111,8 @@ export class Execution implements ExecutedTransaction {
       this.#state = 'committed';
       return;
     }
-    const failsOnStall = this.#txn?.failsOnStall === true && !request.isSingleNode;
+    const failsOnStall =
+      this.#txn?.failsOnStall === true && !request.isSingleNode && !request.isOrdered;
     if (failsOnStall && this.#context.leadership.stalledSince(request.arrivedAtMs)) {
       request.fail(new RedisError(overtaken));
       return;
@@ -123,7 +128,7 @@ export class Execution implements ExecutedTransaction {
       this.#state = new ErrorResult(error);
       return;
     }
-    for (const { request } of [this, ...this.#edits]) {
+    for (const { request } of this.results()) {
       if (!this.#isReader() || !(request instanceof TransactionRequest)) request.fail(error);
       else {
         // It has read a write that then failed, so its result may be wrong.

@@ -52,6 +52,8 @@ const maxSliceMs = 100;
 const sliceFraction = 0.25;
 /** Extra time for each record that a transaction loads or stores. */
 const recordMs = 1;
+/** An ordered batch is one message, so it takes no further requests beyond this size. */
+const maxOrderedBatchBytes = 1024 * 1024;
 
 /** Key writes and string edits never wait for a step, so they share this empty cache. */
 const noSteps = new StepCache();
@@ -215,8 +217,8 @@ export class Executor {
       if (request.isSloppy) completeSloppyRun(txn.view, records.batch.hintTarget !== undefined);
       const { changed, flushes } = txn.view;
       // A peer retries refused writes, so a read pipelined after them must be refused too.
-      const isOrdered = changed.length + flushes.size > 0 || request.origin === 'peer';
-      if (isStale && isOrdered) throw new NotCoordinator();
+      const needsOrder = changed.length + flushes.size > 0 || request.origin === 'peer';
+      if (isStale && needsOrder) throw new NotCoordinator();
       const isOnlyCopy =
         request.isSingleNode && changed.some(isRemoval) && this.#deps.holdsOnlyCopy();
       execution.setWrites(txn, records.store.stage(changed, isOnlyCopy));
@@ -276,7 +278,13 @@ export class Executor {
 }
 
 /** True if the request must stay behind an earlier one in its batch that has not committed. */
-function mustWait({ batch, isSpeculative }: LoadedRecords, request: WriteRequest): boolean {
+function mustWait(records: LoadedRecords, request: WriteRequest): boolean {
+  const { batch, isSpeculative } = records;
+  if ((batch.ordered?.bytes ?? 0) > maxOrderedBatchBytes) return true;
+  if (batch.isOrdered && !isSpeculative)
+    return (
+      batch.deferred !== undefined || request.recordKeys.some((key) => records.awaitsCommit(key))
+    );
   if (batch.resumeAfter !== undefined) return true;
   // Speculation saves round trips, and only for transactions that may need further keys.
   return isSpeculative && (request.isSingleNode || request.declaresAllKeys);

@@ -3,7 +3,9 @@
  * as they complete, in any number of partial replies.
  *
  *   message    request*
- *   request    u8 op | u8 flags | varint timeoutMs | (key write or length-prefixed commands)
+ *   request    u8 op | u8 flags | varint timeoutMs | identity, if op has bit 7 set
+ *              | (key write or length-prefixed commands)
+ *   identity   origin u48 | sequence u48 | varints attempt, layout, ageMs
  *   key write  key header (message-header.ts) | varint w | varint r | context, if flagged
  *              | update:  length-prefixed update (model/strings/update-codec.ts)
  *              | put:     expiry (7) | length-prefixed value
@@ -28,6 +30,7 @@ import type { PutRequest, UpdateResult, WriteOptions } from '../coordinator/comm
 import type { KeyMessageHeader } from '../coordinator/common/message-header.ts';
 import { decodeKeyHeader, writeKeyHeader } from '../coordinator/common/message-header.ts';
 import { type QuorumPolicy, quorumPolicyOfCode } from '../coordinator/common/quorum-policy.ts';
+import type { RequestIdentity } from '../coordinator/common/request-identity.ts';
 import { isBlindSet } from '../coordinator/common/update-core.ts';
 import type { TransactionTraits } from '../transactions/transaction.ts';
 
@@ -35,10 +38,14 @@ export type ForwardedKeyWrite =
   | { readonly op: 'update'; readonly update: Update; readonly options: WriteOptions | undefined }
   | { readonly op: 'put'; readonly request: PutRequest };
 
+/** Nodes have different clocks, so the time of the first attempt is sent as an age. */
+export type ForwardedIdentity = Omit<RequestIdentity, 'sentAtMs'> & { readonly ageMs: number };
+
 export interface ForwardedKeyRequest extends KeyMessageHeader {
   readonly write: ForwardedKeyWrite;
   readonly timeoutMs: number;
   readonly policy: QuorumPolicy;
+  readonly identity?: ForwardedIdentity | undefined;
   readonly w: number;
   readonly r: number;
   readonly skipsLease: boolean;
@@ -48,6 +55,7 @@ export interface ForwardedCommands {
   readonly commands: Buffer;
   readonly timeoutMs: number;
   readonly policy: QuorumPolicy;
+  readonly identity?: ForwardedIdentity | undefined;
   readonly traits: TransactionTraits | undefined;
 }
 
@@ -57,17 +65,43 @@ const ops = { update: 0, put: 1, remove: 2, commands: 3 } as const;
 const keyFlags = { skipsLease: 1, hasContext: 2, returnsContext: 4, detectsCreation: 8 } as const;
 const commandFlags = { overwrites: 1, declaresAllKeys: 2, editsString: 4, skipsLease: 8 } as const;
 const policyShift = 4;
+const orderedFlag = 0x80;
 const resultFlags = { applied: 1, hasBefore: 2, hasAfter: 4, isCreation: 8 } as const;
 
 export function writeForwardedCommands(writer: ByteWriter, request: ForwardedCommands): void {
-  const { commands, timeoutMs, traits } = request;
+  const { commands, traits } = request;
   const flags =
     (traits?.overwrites ? commandFlags.overwrites : 0) |
     (traits?.declaresAllKeys ? commandFlags.declaresAllKeys : 0) |
     (traits?.editsString ? commandFlags.editsString : 0) |
     (traits?.skipsLease ? commandFlags.skipsLease : 0) |
     (request.policy.code << policyShift);
-  writer.byte(ops.commands).byte(flags).varint(timeoutMs).lengthPrefixed(commands);
+  writeHeader(writer, ops.commands, flags, request).lengthPrefixed(commands);
+}
+
+function writeHeader(
+  writer: ByteWriter,
+  op: number,
+  flags: number,
+  { identity, timeoutMs }: ForwardedRequest,
+): ByteWriter {
+  writer
+    .byte(identity === undefined ? op : op | orderedFlag)
+    .byte(flags)
+    .varint(timeoutMs);
+  if (identity === undefined) return writer;
+  const { origin, sequence, attempt, layout, ageMs } = identity;
+  return writer.u48(origin).u48(sequence).varint(attempt).varint(layout).varint(ageMs);
+}
+
+function readIdentity(reader: ByteReader): ForwardedIdentity {
+  return {
+    origin: reader.u48(),
+    sequence: reader.u48(),
+    attempt: reader.varint(),
+    layout: reader.varint(),
+    ageMs: reader.varint(),
+  };
 }
 
 export function writeForwardedKeyRequest(writer: ByteWriter, request: ForwardedKeyRequest): void {
@@ -80,10 +114,7 @@ export function writeForwardedKeyRequest(writer: ByteWriter, request: ForwardedK
     (options?.detectsCreation ? keyFlags.detectsCreation : 0) |
     (request.policy.code << policyShift);
   const isRemove = write.op === 'put' && write.request.value === undefined;
-  writer
-    .byte(isRemove ? ops.remove : ops[write.op])
-    .byte(flags)
-    .varint(request.timeoutMs);
+  writeHeader(writer, isRemove ? ops.remove : ops[write.op], flags, request);
   writeKeyHeader(writer, request).varint(request.w).varint(request.r);
   if (options?.context) addVersionVector(writer, options.context);
   if (write.op === 'update') {
@@ -98,17 +129,20 @@ export function decodeForwardedRequests(body: Buffer): readonly ForwardedRequest
   const reader = new ByteReader('a forwarded request', body);
   const requests: ForwardedRequest[] = [];
   while (!reader.isAtEnd) {
-    const op = reader.byte();
+    const first = reader.byte();
+    const op = first & ~orderedFlag;
     const flagsAndPolicy = reader.byte();
     const flags = flagsAndPolicy % (1 << policyShift);
     const policy = quorumPolicyOfCode(flagsAndPolicy >> policyShift);
     if (policy === undefined) throw reader.error('has an unknown quorum policy');
     const timeoutMs = reader.varint();
+    const identity = op === first ? undefined : readIdentity(reader);
     if (op === ops.commands) {
       requests.push({
         commands: reader.bytes(reader.varint()),
         timeoutMs,
         policy,
+        identity,
         traits: traitsOf(flags),
       });
       continue;
@@ -126,6 +160,7 @@ export function decodeForwardedRequests(body: Buffer): readonly ForwardedRequest
       write,
       timeoutMs,
       policy,
+      identity,
       w,
       r,
       skipsLease,

@@ -18,8 +18,15 @@ import type { UpdateResult } from '../coordinator/common/coordinator.ts';
 import type { LeadershipView } from '../coordinator/common/deps.ts';
 import { maxMessageBytes } from '../coordinator/common/outbox.ts';
 import type { QuorumPolicy } from '../coordinator/common/quorum-policy.ts';
+import type { RequestIdentity } from '../coordinator/common/request-identity.ts';
+import { CommittedEarlier } from '../coordinator/common/request-identity.ts';
 import type { TransactionTraits } from '../transactions/transaction.ts';
-import type { ForwardedKeyWrite, ForwardedRequest, ForwardedResult } from './forward-messages.ts';
+import type {
+  ForwardedIdentity,
+  ForwardedKeyWrite,
+  ForwardedRequest,
+  ForwardedResult,
+} from './forward-messages.ts';
 import {
   decodeForwardedRequests,
   encodeUpdateResult,
@@ -70,6 +77,7 @@ export class ForwardService {
     const requests = decodeForwardedRequests(pooledCopy(message.body));
     if (requests.length === 0) return emptyBytes;
     const sentAtMs = system.clock.monotonicMs() - Math.max(0, message.ageMs - tokenAgeMs);
+    const earliestMs = system.clock.monotonicMs() - message.ageMs;
     const submitAll = (): MaybePromise<Buffer> => {
       const results = new ResultStream(transport, message, requests.length);
       const nowMs = system.clock.monotonicMs();
@@ -77,7 +85,8 @@ export class ForwardService {
         const request = requests[index] as ForwardedRequest;
         const listener = new ResultListener(results, index, request);
         try {
-          const result = this.#submit(request, sentAtMs + request.timeoutMs, nowMs);
+          const identity = request.identity && toLocalTime(request.identity, earliestMs);
+          const result = this.#submit(request, sentAtMs + request.timeoutMs, nowMs, identity);
           if (isPromise(result)) addListener(result, listener);
           else listener.onValue(result);
         } catch (error) {
@@ -93,22 +102,33 @@ export class ForwardService {
     forwarded: ForwardedRequest,
     deadlineMs: number,
     nowMs: number,
+    identity: RequestIdentity | undefined,
   ): MaybePromise<Buffer | UpdateResult> {
     const { replica, ring } = this.#deps;
     // The sender has reported a timeout by now, and its client may have made later writes.
     if (nowMs > deadlineMs)
       throw new RedisError('CLUSTERDOWN the request timed out before it could start');
-    if ('commands' in forwarded)
-      return this.#runCommands(forwarded.commands, forwarded.traits, deadlineMs, forwarded.policy);
+    if ('commands' in forwarded) {
+      const traits = identity ? { ...forwarded.traits, identity } : forwarded.traits;
+      return this.#runCommands(forwarded.commands, traits, deadlineMs, forwarded.policy);
+    }
     const { recordKey, write, w, r, skipsLease } = forwarded;
     if (forwarded.layout < ring.oldest) throw new NotCoordinator();
     replica.observeFlush(recordKey.db, forwarded.flushTimestamp);
     const request = new KeyRequest('peer', recordKey, write, w, r);
     request.skipsLease = skipsLease;
     request.policy = forwarded.policy;
+    request.identity = identity;
     request.deadlineMs = deadlineMs;
     return this.#pipeline.submit(request);
   }
+}
+
+function toLocalTime(
+  { origin, sequence, attempt, layout, ageMs }: ForwardedIdentity,
+  messageAtMs: number,
+): RequestIdentity {
+  return { origin, sequence, attempt, layout, sentAtMs: messageAtMs - ageMs };
 }
 
 class ResultListener implements Listener<Buffer | UpdateResult> {
@@ -130,7 +150,9 @@ class ResultListener implements Listener<Buffer | UpdateResult> {
 
   onError(error: unknown): void {
     const text = refusalText(error);
-    if (text === undefined) this.#results.last.reject(error);
+    if (error instanceof CommittedEarlier)
+      this.#results.add({ index: this.#index, isError: false, bytes: error.result });
+    else if (text === undefined) this.#results.last.reject(error);
     else this.#results.add({ index: this.#index, isError: true, bytes: Buffer.from(text) });
   }
 }

@@ -24,7 +24,8 @@ import {
   type QuorumPolicy,
   quorumPolicy,
 } from '../coordinator/common/quorum-policy.ts';
-import type { ForwardedCommands, ForwardedResult } from './forward-messages.ts';
+import type { Failover } from '../ordered/failover.ts';
+import type { ForwardedCommands, ForwardedIdentity, ForwardedResult } from './forward-messages.ts';
 import {
   readForwardedResult,
   writeForwardedCommands,
@@ -37,6 +38,7 @@ import type { RequestWait, WriteRequest } from './write-request.ts';
 
 export interface ForwarderDeps extends PeerCallDeps {
   readonly counts: OperationCounts;
+  readonly failover: Pick<Failover, 'untilSilent'>;
   /** The forwarded messages in flight, for which a node waits before it exits. */
   readonly forwardedTransactions: InFlight;
   readonly replica: Replica;
@@ -51,10 +53,16 @@ type ResultReceiver = Pick<WriteRequest, 'isPending' | 'decodeResult' | 'succeed
 export class Forwarder {
   readonly #deps: ForwarderDeps;
   readonly #outbox: Outbox<ForwardMessage>;
+  /** Messages that are abandoned when their receiver falls silent. */
+  readonly #watchedOutbox: Outbox<ForwardMessage>;
 
   constructor(deps: ForwarderDeps) {
     this.#deps = deps;
-    this.#outbox = new Outbox(deps.transport, (member) => new ForwardMessage(deps, member));
+    this.#outbox = new Outbox(deps.transport, (member) => new ForwardMessage(deps, member, false));
+    this.#watchedOutbox = new Outbox(
+      deps.transport,
+      (member) => new ForwardMessage(deps, member, true),
+    );
   }
 
   forward(member: number, request: WriteRequest): void {
@@ -84,7 +92,7 @@ export class Forwarder {
     const { recordKey, write, skipsLease } = request;
     assert(write.op !== 'second-round', 'a second round must run on the node that ran the first');
     const { r, configuredW } = settings().quorum(recordKey.db);
-    const message = this.#outbox.messageFor(member, request.valueBytes);
+    const message = this.#messageFor(member, request.valueBytes, failsOverEarly(request));
     const timeoutMs = Math.max(0, Math.floor(request.deadlineMs - message.createdAtMs));
     writeForwardedKeyRequest(message.body, {
       recordKey,
@@ -93,6 +101,7 @@ export class Forwarder {
       write,
       timeoutMs,
       policy: this.#policyOf(request),
+      identity: this.#identityOf(request),
       w: request.w ?? configuredW,
       r,
       skipsLease,
@@ -118,7 +127,30 @@ export class Forwarder {
     request.deadlineMs += transferMs(commands.length);
     const timeoutMs = Math.max(0, Math.floor(request.deadlineMs - nowMs));
     const policy = this.#policyOf(request);
-    request.waitsFor = this.#addCommands(member, { commands, timeoutMs, policy, traits }, request);
+    const identity = this.#identityOf(request);
+    request.waitsFor = this.#addCommands(
+      member,
+      { commands, timeoutMs, policy, identity, traits },
+      request,
+    );
+  }
+
+  #identityOf({ identity }: WriteRequest): ForwardedIdentity | undefined {
+    if (identity === undefined) return undefined;
+    const { origin, sequence, attempt, layout, sentAtMs } = identity;
+    return {
+      origin,
+      sequence,
+      attempt,
+      layout,
+      ageMs: Math.ceil(this.#deps.system.clock.monotonicMs() - sentAtMs),
+    };
+  }
+
+  /** Flushes the other outbox, so that requests arrive in order. */
+  #messageFor(member: number, bytes: number, isWatched: boolean): ForwardMessage {
+    (isWatched ? this.#outbox : this.#watchedOutbox).flush();
+    return (isWatched ? this.#watchedOutbox : this.#outbox).messageFor(member, bytes);
   }
 
   /** A request that is strict on this node stays strict, whatever the receiver's configuration. */
@@ -133,7 +165,11 @@ export class Forwarder {
     request: ForwardedCommands,
     receiver: ResultReceiver,
   ): ForwardMessage {
-    const message = this.#outbox.messageFor(member, request.commands.length);
+    const message = this.#messageFor(
+      member,
+      request.commands.length,
+      receiver instanceof TransactionRequest && failsOverEarly(receiver),
+    );
     writeForwardedCommands(message.body, request);
     message.add(receiver, request.timeoutMs);
     return message;
@@ -142,6 +178,11 @@ export class Forwarder {
   #commandTimeoutMs(): number {
     return this.#deps.settings().timeoutMs * commandTimeouts;
   }
+}
+
+/** Only the first attempt does, because the request itself may be what stalls each executor. */
+function failsOverEarly({ isOrdered, retries }: WriteRequest): boolean {
+  return isOrdered && !(retries?.lastError instanceof NoResponseError);
 }
 
 const initialBufferBytes = 1024;
@@ -154,9 +195,11 @@ class ForwardMessage implements OutboxMessage, RequestWait {
   /** An entry is cleared when its result arrives. */
   readonly #receivers: (ResultReceiver | undefined)[] = [];
   readonly #done = new Deferred<void>();
+  readonly #isWatched: boolean;
   #timeoutMs = 0;
 
-  constructor(deps: ForwarderDeps, member: number) {
+  constructor(deps: ForwarderDeps, member: number, isWatched: boolean) {
+    this.#isWatched = isWatched;
     this.#deps = deps;
     this.member = member;
     this.createdAtMs = deps.system.clock.monotonicMs();
@@ -171,7 +214,8 @@ class ForwardMessage implements OutboxMessage, RequestWait {
   send(): void {
     const deliver = (reply: Buffer): void => this.#deliver(reply);
     const message = { kind: pipelineKinds.forward, body: this.body.finish(), onPart: deliver };
-    callMember(this.#deps, this.member, message, this.#timeoutMs).listen(
+    const call = callMember(this.#deps, this.member, message, this.#timeoutMs);
+    (this.#isWatched ? this.#deps.failover.untilSilent(this.member, call) : call).listen(
       (reply) => {
         deliver(reply);
         this.#end(undefined);
@@ -211,7 +255,7 @@ class ForwardMessage implements OutboxMessage, RequestWait {
 
   #end(error: unknown): void {
     let failure: RedisError | undefined;
-    for (const receiver of this.#receivers) {
+    for (const receiver of this.#receivers.splice(0)) {
       if (receiver === undefined) continue;
       failure ??= this.#toClientError(error instanceof PeerError ? error : new PeerError('lost'));
       receiver.fail(failure);

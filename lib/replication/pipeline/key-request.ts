@@ -21,7 +21,7 @@ import {
 } from '../coordinator/common/update-core.ts';
 import type { TransactionAttempt } from '../transactions/transaction-attempt.ts';
 import type { ForwardedKeyWrite } from './forward-messages.ts';
-import { decodeUpdateResult } from './forward-messages.ts';
+import { decodeUpdateResult, encodeUpdateResult } from './forward-messages.ts';
 import type { Access, RequestOrigin } from './write-request.ts';
 import { WriteRequest } from './write-request.ts';
 
@@ -136,6 +136,10 @@ export class KeyRequest extends WriteRequest<UpdateResult> {
       write.op === 'put'
         ? { op: 'put', request: copyPutRequest(write.request) }
         : { op: 'update', update: copyUpdate(write.update), options: write.options };
+  }
+
+  encodeResult(value: UpdateResult): Buffer | undefined {
+    return this.write.op === 'second-round' ? undefined : encodeUpdateResult(this.write, value);
   }
 
   decodeResult(bytes: Buffer): UpdateResult {

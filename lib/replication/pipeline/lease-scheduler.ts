@@ -176,7 +176,7 @@ export class LeaseScheduler {
         const cohort = inFlight.begin();
         batch.beganAtMs = system.clock.monotonicMs();
         try {
-          batch.lease = await leases.acquire(batch.recordKeys);
+          batch.lease = await leases.acquire(batch.recordKeys, batch.isOrdered);
           batch.inFlight = cohort;
           batch.decisions = decisions.begin();
           // After a layout change, the keys may have different grantors.

@@ -23,6 +23,7 @@ import type {
 } from '../coordinator/common/deps.ts';
 import type { RequestBatcher } from '../coordinator/common/request-batcher.ts';
 import { ownerRoutes } from '../coordinator/common/routes.ts';
+import type { Failover } from '../ordered/failover.ts';
 import { transactionKinds } from '../transactions/peer-kinds.ts';
 import { decodeLeaseResponse, encodeLeaseId, encodeLeaseRequest } from './lease-messages.ts';
 import type { LockTable } from './lock-table.ts';
@@ -73,6 +74,7 @@ export interface Lease {
 interface LeaseClientDeps extends PeerCallDeps {
   readonly commitMessages: Pick<RequestBatcher, 'flush'>;
   readonly leadership: LeadershipView;
+  readonly failover: Pick<Failover, 'coordinatorOf' | 'untilSilent'>;
 }
 
 export class LeaseClient {
@@ -84,13 +86,15 @@ export class LeaseClient {
     this.#locks = locks;
   }
 
-  async acquire(recordKeys: readonly RecordKey[]): Promise<Lease> {
+  async acquire(recordKeys: readonly RecordKey[], isOrdered = false): Promise<Lease> {
     const { ring, leadership, system, transport } = this.#deps;
     const grantors = new Map<number, number>();
     const byOwner = new Map<number, RecordKey[]>();
     for (const recordKey of recordKeys) {
       const owner =
-        ring.coordinatorOf(recordKey.slot) ?? ownerRoutes(this.#deps, recordKey)[0] ?? ring.self;
+        (isOrdered ? this.#deps.failover : ring).coordinatorOf(recordKey.slot) ??
+        ownerRoutes(this.#deps, recordKey)[0] ??
+        ring.self;
       grantors.set(recordKey.slot, owner);
       const lent = byOwner.get(owner);
       if (lent === undefined) byOwner.set(owner, [recordKey]);
@@ -115,7 +119,7 @@ export class LeaseClient {
           if (!leadership.grantsLeases) throw new NotCoordinator();
         } else {
           ends.push(() => this.#returnTo(owner, id));
-          endsAtMs.set(owner, await this.#requestLease(owner, id, wanted));
+          endsAtMs.set(owner, await this.#requestLease(owner, id, wanted, isOrdered));
         }
       }
     } catch (error) {
@@ -149,18 +153,15 @@ export class LeaseClient {
     owner: number,
     id: number,
     recordKeys: readonly RecordKey[],
+    isOrdered: boolean,
   ): Promise<number> {
-    const { ring, transport, settings, system } = this.#deps;
+    const { failover, ring, transport, settings, system } = this.#deps;
     const askedAtMs = system.clock.monotonicMs();
     const body = encodeLeaseRequest(id, recordKeys);
     const peer = ring.idOf(owner);
     try {
-      const answer = await transport.call(
-        peer,
-        transactionKinds.acquireLease,
-        body,
-        settings().timeoutMs,
-      );
+      const call = transport.call(peer, transactionKinds.acquireLease, body, settings().timeoutMs);
+      const answer = await (isOrdered ? failover.untilSilent(owner, call) : call);
       return askedAtMs + decodeLeaseResponse(answer) + leaseMs(this.#deps);
     } catch (error) {
       if (!(error instanceof PeerError)) throw error;

@@ -61,9 +61,21 @@ export class LoadedRecords implements RecordSource {
   /** True if the request's records are exactly those of the local replica. */
   areLocal({ recordKeys }: WriteRequest): boolean {
     if (this.store !== this.#deps.records || this.batch.hintTarget !== undefined) return false;
+    const { ordered } = this.batch;
+    if (ordered?.hasRows && recordKeys.some((key) => ordered.rowOf(key))) return false;
     if (this.#known !== undefined)
       for (const { id } of recordKeys) if (this.#known.has(id)) return false;
     return true;
+  }
+
+  /** True if the key's cached collection reflects the batch's earlier writes only once they are stored. */
+  awaitsCommit(recordKey: RecordKey): boolean {
+    const { ordered } = this.batch;
+    if (!ordered?.hasRows || recordKey.isElement) return false;
+    const changed = ordered.collectionOf(recordKey);
+    return (
+      changed !== undefined && changed !== this.#deps.replica.elements.collections.peek(recordKey)
+    );
   }
 
   get isSpeculative(): boolean {
@@ -140,6 +152,19 @@ export class LoadedRecords implements RecordSource {
   }
 
   #openLocal(recordKey: RecordKey, flushedBy?: Timestamp): StagedRecord | undefined {
+    const { ordered, usesSummaries } = this.batch;
+    if (ordered?.hasRows) {
+      if (this.awaitsCommit(recordKey)) return undefined;
+      const row = ordered.rowOf(recordKey);
+      if (row)
+        return this.#deps.replica.staging.openRow(
+          recordKey,
+          row,
+          this.nowMs,
+          flushedBy,
+          usesSummaries,
+        );
+    }
     return this.#openLoaded === undefined
       ? this.store.open(recordKey, this.nowMs, flushedBy, this.batch.usesSummaries)
       : this.#openLoaded(recordKey, flushedBy);

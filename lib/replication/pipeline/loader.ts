@@ -12,6 +12,7 @@ import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { awaitAll, runWithCallbacks } from '../../base/maybe-promise.ts';
 import { expiryTimeMs } from '../../base/runtime/expiry-time.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
+import { sleepFor } from '../../base/runtime/interfaces.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { Record } from '../../model/causal/record.ts';
 import { holdsCollection } from '../../model/causal/visibility.ts';
@@ -28,19 +29,26 @@ import { isStrict } from '../coordinator/common/quorum-policy.ts';
 import { overlappingR } from '../coordinator/common/read-quorum-tracker.ts';
 import type { QuorumRecord } from '../coordinator/reads/digest-reads.ts';
 import { Batch } from './batch.ts';
+import { needsDirectCommit } from './commit-mode.ts';
 import { CorruptRowStore } from './corrupt-row-store.ts';
 import { KeyRequest } from './key-request.ts';
 import type { LeafCheckListener } from './leaf-checks.ts';
+import { lockRetryMs } from './lease-scheduler.ts';
 import type { LoadedRecordsDeps } from './loaded-records.ts';
 import { LoadedRecords } from './loaded-records.ts';
+import type { LockTable } from './lock-table.ts';
+import type { OrderedCommit } from './ordered-commit.ts';
 import type { PendingCommits } from './pending-commits.ts';
 import type { QuorumLoader } from './quorum-loader.ts';
 import { batchReadQuorum, maySkipReadQuorum } from './sloppy-quorum.ts';
 import { TransactionRequest } from './transaction-request.ts';
 import type { RequestWait, WriteRequest } from './write-request.ts';
-import { requestTimeoutError } from './write-request.ts';
+import { distinctSlots, requestTimeoutError } from './write-request.ts';
 
 export interface LoaderDeps extends LoadedRecordsDeps {
+  /** The slots of this node's ordered batches. */
+  readonly claimed: LockTable;
+  readonly commits: { readonly ordered: Pick<OrderedCommit, 'submit'> };
   readonly expiries: ExpiryBarrier;
   readonly hints: HintStore;
   readonly leadership: LeadershipView;
@@ -116,6 +124,7 @@ class BatchLoad implements LeafCheckListener, RequestWait {
       needsQuorum ||= request.access === 'modify';
     }
     if (first.isSingleNode) this.#loadLocal();
+    else if (this.#batch.isOrdered) this.#loadQuorum('overlapping');
     else if (first.skipsLease && !this.#deps.ring.isOwner(first.slots[0] ?? 0))
       this.#loadOnFallback();
     else if (needsQuorum) this.#loadQuorum('configured');
@@ -162,6 +171,7 @@ class BatchLoad implements LeafCheckListener, RequestWait {
     const { ring } = this.#deps;
     const r = batchReadQuorum(this.#deps, this.#batch, recordKey);
     return (
+      !this.#batch.isOrdered &&
       ring.countUp(ring.ownersOf(recordKey.slot)) < r &&
       maySkipReadQuorum(this.#deps, this.#batch, recordKey)
     );
@@ -169,7 +179,7 @@ class BatchLoad implements LeafCheckListener, RequestWait {
 
   #loadQuorum(mode: 'configured' | 'overlapping'): void {
     const { pendingCommits, quorum, replica } = this.#deps;
-    const { lease, recordKeys } = this.#batch;
+    const { lease, ordered, recordKeys } = this.#batch;
     this.#quorum = mode;
     this.#flushed = replica.flushed;
     this.#epoch = replica.actors.epoch;
@@ -177,8 +187,12 @@ class BatchLoad implements LeafCheckListener, RequestWait {
     this.#unconfirmed = undefined;
     this.#awaitedChecks = recordKeys.length;
     if (recordKeys.length === 0) this.#loadLocal();
-    for (const recordKey of recordKeys)
-      quorum.check(recordKey, this.#preferredR(recordKey), lease?.grantorOf(recordKey), this);
+    for (const recordKey of recordKeys) {
+      const r = this.#preferredR(recordKey);
+      if (ordered?.isComplete && quorum.isMajorityEnough(recordKey, r))
+        this.onLeafChecked(recordKey, true);
+      else quorum.check(recordKey, r, ordered ? undefined : lease?.grantorOf(recordKey), this);
+    }
   }
 
   onLeafChecked(recordKey: RecordKey, isCurrent: boolean): void {
@@ -200,12 +214,12 @@ class BatchLoad implements LeafCheckListener, RequestWait {
 
   async #read(recordKey: RecordKey): Promise<void> {
     const { quorum } = this.#deps;
-    const { lease, recordKeys, requests } = this.#batch;
+    const { isOrdered, lease, recordKeys, requests } = this.#batch;
     if (recordKey.isElement) {
       await quorum.repairIfCorrupt(recordKey);
       return;
     }
-    const isOptional = requests.every(({ access }) => access !== 'modify');
+    const isOptional = !isOrdered && requests.every(({ access }) => access !== 'modify');
     const isSloppy = this.#isSloppy(recordKey);
     if (isSloppy) this.#markSloppy();
     try {
@@ -213,9 +227,9 @@ class BatchLoad implements LeafCheckListener, RequestWait {
         strict: requests.some(({ policy }) => isStrict(this.#deps, policy, recordKey.db)),
         r: isSloppy ? 1 : batchReadQuorum(this.#deps, this.#batch, recordKey),
         preferredR: this.#preferredR(recordKey),
-        grantor: lease?.grantorOf(recordKey),
+        grantor: isOrdered ? undefined : lease?.grantorOf(recordKey),
         writesBack: recordKeys.length > 1 && !isOptional,
-        isOverwrite: requests.every(({ access }) => access === 'overwrite'),
+        isOverwrite: !isOrdered && requests.every(({ access }) => access === 'overwrite'),
       });
       this.#known ??= new Map();
       this.#known.set(recordKey.id, found);
@@ -286,8 +300,18 @@ class BatchLoad implements LeafCheckListener, RequestWait {
     if (isInRing && this.#startsFurtherStep(records)) return false;
     this.#stopWaiting();
     if (isInRing && this.#isInvalidated()) batch.deferAll();
-    else this.#execute(records);
+    else if (isInRing && this.#overlapsOrderedBatch()) {
+      batch.resumeAfter = sleepFor(this.#deps.system.timers, lockRetryMs);
+      batch.deferAll();
+    } else this.#execute(records);
     return true;
+  }
+
+  /** True if cached collections may hold another batch's uncommitted changes. */
+  #overlapsOrderedBatch(): boolean {
+    const { claimed } = this.#deps;
+    const { isOrdered, recordKeys } = this.#batch;
+    return !isOrdered && !claimed.isEmpty && !claimed.areFree(distinctSlots(recordKeys));
   }
 
   #startsFurtherStep({ opened, nowMs }: LoadedRecords): boolean {
@@ -349,7 +373,8 @@ class BatchLoad implements LeafCheckListener, RequestWait {
   async #recover(error: StoreError): Promise<void> {
     const { quorum, records, replica } = this.#deps;
     const { first, recordKeys } = this.#batch;
-    if (first instanceof KeyRequest && first.replacesCorrupt && this.#store === records) {
+    const replaces = first instanceof KeyRequest && first.replacesCorrupt;
+    if (replaces && !this.#batch.isOrdered && this.#store === records) {
       this.#store = new CorruptRowStore(records, replica);
       this.#loadLocalAfter(undefined);
       return;
@@ -359,7 +384,7 @@ class BatchLoad implements LeafCheckListener, RequestWait {
     const isRepaired = (await Promise.all(repairs)).includes(true);
     if (isRepaired) this.#batch.deferAll();
     if (isRepaired) this.#finish();
-    else this.#giveUp(error);
+    else this.#giveUp(replaces && this.#batch.isOrdered ? needsDirectCommit : error);
   }
 
   #giveUp(error: unknown): void {
@@ -394,6 +419,7 @@ class BatchLoad implements LeafCheckListener, RequestWait {
     if (this.#isDone) return;
     this.#isDone = true;
     this.#stopWaiting();
-    this.#batch.finish();
+    if (this.#batch.isOrdered) this.#deps.commits.ordered.submit(this.#batch);
+    else this.#batch.finish();
   }
 }

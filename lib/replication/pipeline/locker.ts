@@ -8,6 +8,7 @@
 
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { LeadershipView } from '../coordinator/common/deps.ts';
+import type { Failover } from '../ordered/failover.ts';
 import type { BatchOwner } from './batch.ts';
 import { Batch, maxBatchSize, nextBatchSize } from './batch.ts';
 import type { LeaseSchedulerDeps } from './lease-scheduler.ts';
@@ -20,6 +21,7 @@ import { distinctSlots } from './write-request.ts';
 export interface LockerDeps extends LeaseSchedulerDeps {
   readonly leadership: LeadershipView;
   readonly locks: LockTable;
+  readonly failover: Pick<Failover, 'coordinatorOf'>;
 }
 
 /** Consecutive requests for the same locks. They share one position in the lock queues. */
@@ -63,7 +65,7 @@ export class Locker {
     const { locks } = this.#deps;
     if (request.isSingleNode) return locks.isEmpty || locks.areFree(lockIdsOf(request));
     const slot = request.slots.length === 1 ? request.slots[0] : undefined;
-    if (request.access !== 'overwrite' || slot === undefined) return false;
+    if (request.access !== 'overwrite' || request.isOrdered || slot === undefined) return false;
     return locks.holderOf(slot) === undefined && this.#needsNoLease(slot);
   }
 
@@ -88,7 +90,8 @@ export class Locker {
     const slot = group.lockIds[0] ?? 0;
     if (first === undefined) locks.release(group);
     else if (first.isSingleNode) this.#onLocked(takeBatch(group, nextBatchSize(group.requests)));
-    else if (!group.skipsLease && !this.#needsNoLease(slot)) this.#handOver(group, undefined);
+    else if (!group.skipsLease && !this.#needsNoLease(slot, first.isOrdered))
+      this.#handOver(group, undefined);
     // Just after a layout is retired, two nodes may both consider themselves the coordinator. A
     // second round must not wait for that to end, because the retirement waits for its first round.
     else if (group.skipsLease && first.origin !== 'internal' && ring.isDisputed)
@@ -129,9 +132,10 @@ export class Locker {
     this.#deps.locks.release(group);
   }
 
-  #needsNoLease(slot: number): boolean {
-    const { leadership, ring } = this.#deps;
-    if (this.#scheduler.isClaimed(slot) || ring.coordinatorOf(slot) !== ring.self) return false;
+  #needsNoLease(slot: number, isOrdered = false): boolean {
+    const { failover, leadership, ring } = this.#deps;
+    const coordinator = isOrdered ? failover.coordinatorOf(slot) : ring.coordinatorOf(slot);
+    if (this.#scheduler.isClaimed(slot) || coordinator !== ring.self) return false;
     return leadership.grantsLeases && !ring.isDisputed;
   }
 }

@@ -118,8 +118,9 @@ export class NodeCoordinator implements Coordinator, MultiKeyAccess {
     db: number,
     keys: readonly Buffer[],
     r: number | undefined,
+    strict?: boolean,
   ): MaybePromise<AtomicReadResult> {
-    return this.#deps.ring.readGroup(db, keys, r);
+    return this.#deps.ring.readGroup(db, keys, r, strict);
   }
 
   openSnapshot(db: number, keys: readonly Buffer[], timers: Timers): MaybePromise<KeySnapshot> {

@@ -1,4 +1,4 @@
-/** The pipeline's message types. Part of the wire format: append only, within 80..89. */
+/** The pipeline's message types. Part of the wire format: append only, within 80..84. */
 export const pipelineKinds = {
   /** Client requests for the receiver to execute (forward-messages.ts). */
   forward: 80,

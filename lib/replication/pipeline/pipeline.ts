@@ -2,7 +2,7 @@
  * The write pipeline. Every write, and every read that needs a transaction, passes through these
  * stages in order, on a single node and in a ring:
  *
- *   admit -> route -> lock -> load -> execute -> commit -> reply
+ *   admit -> route -> lock -> claim -> load -> execute -> commit -> reply
  *
  * A request that is routed to another node continues there at the lock stage, and its result
  * re-enters here at the reply stage. A request skips the stages that have nothing to do for it.
@@ -17,7 +17,10 @@ import type { OperationCounts } from '../coordinator/common/operation-counts.ts'
 import type { Throttle } from '../coordinator/common/throttle.ts';
 import type { TimeoutQueue } from '../coordinator/common/timeout-queue.ts';
 import type { Batch } from './batch.ts';
+import type { ClaimerDeps } from './claimer.ts';
+import { Claimer } from './claimer.ts';
 import type { Commit, ExecutedTransaction } from './commit.ts';
+import { needsDirectCommit, shouldOrder } from './commit-mode.ts';
 import type { ExecutorDeps } from './executor.ts';
 import { Executor } from './executor.ts';
 import type { LoadedRecords } from './loaded-records.ts';
@@ -25,18 +28,27 @@ import type { LoaderDeps } from './loader.ts';
 import { Loader } from './loader.ts';
 import type { LockerDeps } from './locker.ts';
 import { Locker } from './locker.ts';
+import type { OrderedCommit } from './ordered-commit.ts';
 import type { RouterDeps } from './router.ts';
 import { noCommonOwnerUp, Router } from './router.ts';
 import type { RequestListener, WriteRequest } from './write-request.ts';
 import { queueTimeouts } from './write-request.ts';
 
-export interface PipelineDeps extends RouterDeps, LockerDeps, LoaderDeps, ExecutorDeps {
-  readonly counts: OperationCounts;
-  readonly deadline: TimeoutQueue;
-  readonly throttle: Throttle;
-  readonly commits: { readonly singleNode: Commit; readonly ring: Commit };
-  isSingleNode(): boolean;
-}
+export type PipelineDeps = RouterDeps &
+  LockerDeps &
+  ClaimerDeps &
+  LoaderDeps &
+  ExecutorDeps & {
+    readonly counts: OperationCounts;
+    readonly deadline: TimeoutQueue;
+    readonly throttle: Throttle;
+    readonly commits: {
+      readonly singleNode: Commit;
+      readonly ring: Commit;
+      readonly ordered: OrderedCommit;
+    };
+    isSingleNode(): boolean;
+  };
 
 const overloadedMessage = 'CLUSTERDOWN this node is overloaded; nothing was written';
 
@@ -44,6 +56,7 @@ export class WritePipeline implements RequestListener {
   readonly #deps: PipelineDeps;
   readonly #router: Router;
   readonly #locker: Locker;
+  readonly #claimer: Claimer;
   readonly #loader: Loader;
   readonly #executor: Executor;
 
@@ -51,7 +64,8 @@ export class WritePipeline implements RequestListener {
     this.#deps = deps;
     const lock = (request: WriteRequest): void => this.#lock(request);
     this.#router = new Router(deps, lock);
-    this.#locker = new Locker(deps, (batch) => this.#load(batch));
+    this.#locker = new Locker(deps, (batch) => this.#claim(batch));
+    this.#claimer = new Claimer(deps, (batch) => this.#load(batch));
     this.#loader = new Loader(deps, (records) => this.#execute(records));
     this.#executor = new Executor(deps, (executed) => this.#commit(executed), lock);
   }
@@ -60,7 +74,7 @@ export class WritePipeline implements RequestListener {
   submit<T>(request: WriteRequest<T>): MaybePromise<T> {
     request.enter(this, this.#deps.isSingleNode());
     this.#admit(request);
-    if (request.isPending && !request.hasExecuted) request.retainBuffers();
+    if (request.isPending && (request.isOrdered || !request.hasExecuted)) request.retainBuffers();
     return request.result.unwrapped;
   }
 
@@ -93,6 +107,9 @@ export class WritePipeline implements RequestListener {
   /** Starts the timeout, and forwards the request unless this node is to execute it. */
   #route(request: WriteRequest, nowMs: number): void {
     request.startDeadline(this.#deps, nowMs);
+    request.isOrdered =
+      request.origin === 'peer' ? request.identity !== undefined : shouldOrder(this.#deps, request);
+    if (request.isOrdered) this.#deps.failover.watchPeers();
     if (request.isRouted) this.#router.route(request);
     else this.#lock(request);
   }
@@ -114,6 +131,12 @@ export class WritePipeline implements RequestListener {
     return records.batch.deferred === undefined;
   }
 
+  /** For ordered commit, makes sure that no other node can commit on the batch's slots. */
+  #claim(batch: Batch): void {
+    if (batch.isOrdered) this.#claimer.claim(batch);
+    else this.#load(batch);
+  }
+
   /** Brings the batch's records into memory, at least as current as on a read quorum. */
   #load(batch: Batch): void {
     this.#loader.load(batch);
@@ -124,10 +147,11 @@ export class WritePipeline implements RequestListener {
     this.#executor.execute(records);
   }
 
-  /** Stores and replicates a transaction. The locks are released without waiting for it. */
+  /** Stores and replicates a transaction. Only ordered commit keeps the locks meanwhile. */
   #commit(executed: ExecutedTransaction): void {
     const { commits } = this.#deps;
-    (executed.request.isSingleNode ? commits.singleNode : commits.ring).commit(executed);
+    if (executed.batch?.isOrdered) commits.ordered.commit(executed);
+    else (executed.request.isSingleNode ? commits.singleNode : commits.ring).commit(executed);
   }
 
   /** The reply stage for a request that has succeeded. */
@@ -143,8 +167,13 @@ export class WritePipeline implements RequestListener {
     const { counts } = this.#deps;
     const isRouted = request.isRouted && !request.isSingleNode;
     if (isRouted && this.#router.retry(request, error)) return;
+    const failure = request.errorToReport(error);
+    if (failure === needsDirectCommit && request.origin === 'internal') {
+      request.isOrdered = false;
+      void Promise.resolve().then(() => this.#lock(request));
+      return;
+    }
     this.#release(request);
-    const failure = request.earlierUncertainty ?? error;
     if (failure === noCommonOwnerUp && request.otherwise !== undefined) {
       // The fallback submits requests of its own, which are counted instead.
       counts.countRequest(request.isReadOnly, -1);

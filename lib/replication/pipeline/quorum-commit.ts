@@ -10,7 +10,7 @@ import type { ByteWriter } from '../../base/byte-writer.ts';
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError, StoreError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
-import { andThen, awaitAll, Deferred, noop, runWithCallbacks } from '../../base/maybe-promise.ts';
+import { andThen, awaitAll, Deferred, runWithCallbacks } from '../../base/maybe-promise.ts';
 import type { InFlight, OperationCohort } from '../../cluster/leadership/in-flight.ts';
 import type { Record } from '../../model/causal/record.ts';
 import { isSameSet } from '../../model/ring/preference-list.ts';
@@ -36,7 +36,7 @@ import { commitStatus, encodeCommit } from './commit-messages.ts';
 import { KeyRequest } from './key-request.ts';
 import type { PendingCommits } from './pending-commits.ts';
 import type { ReplicationDeps, ReplicationOptions } from './replication.ts';
-import { deferLocalWrite, Replication } from './replication.ts';
+import { Replication, storeLocalHints } from './replication.ts';
 import { allowsSloppyQuorum, isStringWrite } from './sloppy-quorum.ts';
 import type { RequestWait, WriteRequest } from './write-request.ts';
 
@@ -316,13 +316,8 @@ export class QuorumCommit implements BatchedRequest, CommitWaiter, RequestWait {
 
   /** Stores best-effort hints, which do not count toward W. */
   #storeHints(owner: number): void {
-    const { hints, ring } = this.#deps;
-    const target = ring.idBytesOf(owner);
-    const kind = this.#executed.request.isSloppy ? 'partial' : 'courtesy';
-    void deferLocalWrite(() => {
-      for (const { recordKey, row } of this.#executed.rows)
-        runWithCallbacks(() => hints.put(target, recordKey, readRecord(row), kind), noop, noop);
-    });
+    const { request, rows } = this.#executed;
+    storeLocalHints(this.#deps, owner, rows, request.isSloppy ? 'partial' : 'courtesy');
   }
 
   #finish(error: unknown): void {

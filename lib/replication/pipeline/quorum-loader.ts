@@ -5,6 +5,7 @@ import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { isPromise } from '../../base/maybe-promise.ts';
 import { expiryTimeMs } from '../../base/runtime/expiry-time.ts';
 import type { FailedPeerDrain } from '../../cluster/leadership/peer-drain.ts';
+import { majorityOf } from '../../cluster/membership/paxos.ts';
 import type { Record } from '../../model/causal/record.ts';
 import { coversDot, emptyVersionVector } from '../../model/causal/version-vector.ts';
 import { holdsCollection } from '../../model/causal/visibility.ts';
@@ -58,6 +59,22 @@ export class QuorumLoader {
     this.#leafChecks = new RequestBatcher(deps, pipelineKinds.checkLeaves);
   }
 
+  /** True if a node that has all data of a majority may skip `check` (rule: complete coordinator). */
+  isMajorityEnough(key: RecordKey, r: number): boolean {
+    const { damage, ring, sloppyWrites } = this.#deps;
+    if (key.isElement || damage.isPossible || sloppyWrites.areUndelivered) return false;
+    return r <= majorityOf(ring.n) && !this.#isLarge(key);
+  }
+
+  /**
+   * A large collection is read every time, which keeps its change cursor valid. Without one, any
+   * difference would cost a full transfer.
+   */
+  #isLarge(key: RecordKey): boolean {
+    const { collections } = this.#deps.replica.elements;
+    return !collections.isIdle && collections.countOf(key) >= largeCollectionSize;
+  }
+
   /** Finds out cheaply whether the key needs `read`. The listener may be called at once. */
   check(key: RecordKey, r: number, grantor: number | undefined, listener: LeafCheckListener): void {
     const { ring } = this.#deps;
@@ -72,14 +89,11 @@ export class QuorumLoader {
 
   /** Returns a read quorum that includes this node, or undefined if leaves cannot be relied on. */
   #membersToCheck(key: RecordKey, r: number, grantor: number | undefined): number[] | undefined {
-    const { damage, lastMessages, replica, ring, trees } = this.#deps;
+    const { damage, lastMessages, ring, trees } = this.#deps;
     const owners = ring.ownersOf(key.slot);
     if (key.isElement || !trees.complete || !owners.includes(ring.self)) return undefined;
     if (isPromise(lastMessages.allDrained)) return undefined;
-    // A large collection is read every time, which keeps its change cursor valid. Without one, any
-    // difference would cost a full transfer.
-    const { collections } = replica.elements;
-    if (!collections.isIdle && collections.countOf(key) >= largeCollectionSize) return undefined;
+    if (this.#isLarge(key)) return undefined;
     let members =
       grantor === undefined || grantor === ring.self ? [ring.self] : [ring.self, grantor];
     const count = Math.max(r, countOwnersToRead(this.#deps, owners, r));

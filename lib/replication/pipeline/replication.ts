@@ -21,7 +21,9 @@ import { decodeRecord } from '../../model/causal/record-codec.ts';
 import type { CommitWaiter } from '../../storage/engine/write-batch.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { HintKind } from '../../storage/records/record-state.ts';
+import { readRecord } from '../../storage/records/stored-record.ts';
 import type { HintStore } from '../../storage/replica/hint-store.ts';
+import type { StagedRow } from '../../storage/replica/record-store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import { timeoutForSize } from '../coordinator/common/deadlines.ts';
 import type { PeerCallDeps } from '../coordinator/common/deps.ts';
@@ -422,4 +424,18 @@ export function deferLocalWrite<T>(write: () => MaybePromise<T>): Promise<T> {
 function allOf(sets: readonly (readonly number[])[]): readonly number[] {
   const [first = [], ...others] = sets;
   return others.length === 0 ? first : [...new Set(sets.flat())];
+}
+
+/** Keeps hints on this node for an owner that has missed a commit. */
+export function storeLocalHints(
+  { hints, ring }: ReplicationDeps,
+  owner: number,
+  rows: readonly StagedRow[],
+  kind: HintKind,
+): void {
+  const target = ring.idBytesOf(owner);
+  void deferLocalWrite(() => {
+    for (const { recordKey, row } of rows)
+      runWithCallbacks(() => hints.put(target, recordKey, readRecord(row), kind), noop, noop);
+  });
 }

@@ -14,11 +14,15 @@ import { maxReroutes } from '../../cluster/leadership/leadership.ts';
 import type { RerouteQueue } from '../../cluster/leadership/reroute-queue.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import { slotCount } from '../../model/ring/slots.ts';
+import type { Store } from '../../storage/engine/store.ts';
 import type { KeyLocator } from '../../storage/records/record-key.ts';
 import type { LeadershipView, OperationSettings } from '../coordinator/common/deps.ts';
 import { NoResponseError, tooFewReplicasError } from '../coordinator/common/quorum-errors.ts';
 import { isStrict } from '../coordinator/common/quorum-policy.ts';
+import type { RequestIdentity } from '../coordinator/common/request-identity.ts';
 import { fallbackRoutes, ownerRoutes } from '../coordinator/common/routes.ts';
+import type { Consensus } from '../ordered/consensus.ts';
+import type { Failover } from '../ordered/failover.ts';
 import type { Forwarder } from './forwarder.ts';
 import { KeyRequest } from './key-request.ts';
 import { sloppyFallbacks } from './sloppy-quorum.ts';
@@ -28,6 +32,9 @@ import type { WriteRequest } from './write-request.ts';
 
 export interface RouterDeps {
   readonly catchUp: (member: number) => MaybePromise<void>;
+  readonly consensus: Pick<Consensus, 'hasQuorum'>;
+  readonly failover: Failover;
+  readonly store: Pick<Store, 'bootNonce'>;
   readonly forwarder: Pick<Forwarder, 'forward'>;
   readonly leadership: LeadershipView;
   readonly locator: KeyLocator;
@@ -86,9 +93,9 @@ export class Router {
     const { member } = request;
     if (member === undefined || request.hasExecuted) return false;
     if (system.clock.monotonicMs() >= request.deadlineMs) return false;
-    request.retries ??= { reroutes: 0, excluded: [], uncertainty: undefined, lastError: error };
-    const { retries } = request;
+    const retries = request.retryState();
     retries.lastError = error;
+    if (request.isOrdered) return this.#retryOrdered(request, member, error);
     const isUnanswered = error instanceof NoResponseError;
     if (isUnanswered && error.mayHaveExecuted) {
       if (this.#mayRepeat(request)) retries.uncertainty = error;
@@ -108,6 +115,58 @@ export class Router {
       this.#send(request);
     } else return false;
     return true;
+  }
+
+  /** An ordered request may be sent again after any outcome (rule: receipts). */
+  #retryOrdered(request: WriteRequest, member: number, error: unknown): boolean {
+    const { consensus, failover, ring } = this.#deps;
+    const retries = request.retryState();
+    const { identity } = request;
+    // Only this node can look up its own proposals.
+    if (retries.isFinal || retries.doubts !== undefined || !(error instanceof RedisError))
+      return false;
+    if (error.code === 'uncertain' && !request.isReadOnly) {
+      if (identity === undefined) return false;
+      retries.uncertainty = new RedisError(error.message);
+      request.identity = { ...identity, attempt: identity.attempt + 1 };
+    }
+    if (error.code === 'needs-direct') {
+      if (retries.uncertainty !== undefined) return false;
+      request.isOrdered = false;
+    } else if (error.code === 'not-coordinator') {
+      if (member !== ring.self) this.#fetchLayout(member, request);
+    } else if (!(error instanceof NoResponseError) && error.code !== 'busy') {
+      const w = request.w ?? this.#deps.settings().quorum(request.recordKeys[0]?.db ?? 0).w;
+      const isOutage = error.code === 'unavailable' || error.code === 'uncertain';
+      if (
+        !isOutage ||
+        member === ring.self ||
+        retries.excluded.includes(member) ||
+        !consensus.hasQuorum(request.slots, w)
+      )
+        return false;
+      retries.excluded.push(member);
+      failover.avoid(member);
+    }
+    this.#sendInOrder(request);
+    return true;
+  }
+
+  /** A request keeps its identity only if an attempt with that identity may have been committed. */
+  #identify(
+    { identity, isOrdered, sequence }: WriteRequest,
+    member: number,
+  ): RequestIdentity | undefined {
+    const { ring, store, system } = this.#deps;
+    if (identity?.attempt) return identity;
+    if (!isOrdered || member === ring.self) return undefined;
+    return {
+      origin: store.bootNonce,
+      sequence,
+      attempt: 0,
+      sentAtMs: system.clock.monotonicMs(),
+      layout: ring.oldest,
+    };
   }
 
   /** A write to one key that its coordinator refuses may still succeed on the next candidate. */
@@ -147,6 +206,7 @@ export class Router {
       return;
     }
     request.member = member;
+    request.identity = this.#identify(request, member);
     rerouteQueue.begin(request);
     if (member === ring.self) this.#executeHere(request);
     else forwarder.forward(member, request);
@@ -155,8 +215,11 @@ export class Router {
   #choose(request: WriteRequest): number | undefined {
     const { ring } = this.#deps;
     const { slots } = request;
-    if (request instanceof KeyRequest) return this.#chooseForKey(request);
     request.skipsLease = false;
+    const isPlain = request.isOrdered && request.isForwardable && slots.length === 1;
+    const executor = isPlain ? this.#deps.failover.executorOf(slots[0] ?? 0) : undefined;
+    if (executor !== undefined) return executor;
+    if (request instanceof KeyRequest) return this.#chooseForKey(request);
     // A transaction that leases a known set of keys gains nothing from running elsewhere.
     const prefersSelf = !request.isForwardable || (slots.length > 1 && request.access !== 'modify');
     if (prefersSelf && slots.every((slot) => ring.isOwner(slot))) return ring.self;
@@ -164,7 +227,17 @@ export class Router {
     const target = request instanceof TransactionRequest ? request.options.target : undefined;
     const owner = chooseExecutor(this.#deps, slots, request.recordKeys, target);
     request.skipsLease = owner === undefined;
+    if (request.isOrdered && owner !== undefined) return this.#responsiveOwner(owner, slots);
     return owner ?? sloppyFallbacks(this.#deps, request)[0];
+  }
+
+  #responsiveOwner(preferred: number, slots: readonly number[]): number {
+    const { failover, ring } = this.#deps;
+    const isAble = (member: number): boolean =>
+      failover.isResponsive(member) && slots.every((slot) => ring.ownersOf(slot).includes(member));
+    return failover.isResponsive(preferred)
+      ? preferred
+      : (ring.ownersOf(slots[0] ?? 0).find(isAble) ?? preferred);
   }
 
   #chooseForKey(request: KeyRequest): number | undefined {

@@ -10,7 +10,7 @@ import type { VisibleValue } from '../../model/strings/update.ts';
 import type { KeyLocator, RecordKey } from '../../storage/records/record-key.ts';
 import { distinctKeys } from '../../storage/records/record-key.ts';
 import { StepCache } from '../transactions/step-cache.ts';
-import type { PopRecipient, TransactionOptions } from '../transactions/transaction.ts';
+import type { PopRecipient, TransactionOptions, UnackedPop } from '../transactions/transaction.ts';
 import type { TransactionAttempt } from '../transactions/transaction-attempt.ts';
 import type { RequestOrigin } from './write-request.ts';
 import { WriteRequest } from './write-request.ts';
@@ -38,6 +38,7 @@ export class TransactionRequest<T = unknown> extends WriteRequest<T> {
     );
     this.options = options;
     this.#body = body;
+    this.identity = options.traits?.identity;
     this.skipsLease = options.traits?.skipsLease === true;
     if (!this.isExtensible) this.deadlineMs = options.deadlineMs ?? 0;
   }
@@ -109,6 +110,10 @@ export class TransactionRequest<T = unknown> extends WriteRequest<T> {
 
   /** The body's buffers are the caller's concern; see `TransactionManager.run`. */
   retainBuffers(): void {}
+
+  encodeResult(value: T, pop: UnackedPop | undefined): Buffer | undefined {
+    return this.options.encodeResult?.(value, pop);
+  }
 
   decodeResult(bytes: Buffer): T {
     const { remote } = this.options;

@@ -1,5 +1,6 @@
 /** A request in the write pipeline, with the state that the stages share. */
 
+import type { ErrorCode } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { Deferred } from '../../base/maybe-promise.ts';
@@ -10,8 +11,9 @@ import type { StagedRow } from '../../storage/replica/record-store.ts';
 import { timeoutForSize } from '../coordinator/common/deadlines.ts';
 import type { OperationSettings } from '../coordinator/common/deps.ts';
 import { defaultPolicy, type QuorumPolicy } from '../coordinator/common/quorum-policy.ts';
+import type { RequestIdentity } from '../coordinator/common/request-identity.ts';
 import type { TimeoutListener, TimeoutQueue } from '../coordinator/common/timeout-queue.ts';
-import type { PopRecipient } from '../transactions/transaction.ts';
+import type { PopRecipient, UnackedPop } from '../transactions/transaction.ts';
 import type { TransactionAttempt } from '../transactions/transaction-attempt.ts';
 
 /**
@@ -45,6 +47,12 @@ export interface RequestWait {
   expire(request: WriteRequest): RedisError | undefined;
 }
 
+/** A proposal of this node that contains the request, and whose outcome is unknown. */
+export interface Doubt extends Pick<RequestIdentity, 'layout' | 'sentAtMs'> {
+  readonly proposalId: number;
+  readonly execution: { resolve(): void };
+}
+
 export interface DeadlineDeps {
   readonly deadline: TimeoutQueue;
   readonly settings: () => OperationSettings;
@@ -54,6 +62,14 @@ export interface DeadlineDeps {
 /** While its queue advances, a request may wait for this many request timeouts. */
 export const queueTimeouts = 2;
 const noSlots: readonly number[] = [];
+/** Errors that a command returns after it has run. */
+const resultCodes: ReadonlySet<ErrorCode> = new Set([
+  'generic',
+  'wrong-type',
+  'no-group',
+  'already-exists',
+  'other',
+]);
 
 export abstract class WriteRequest<T = unknown> implements TimeoutListener {
   readonly result: Deferred<T> = new Deferred<T>();
@@ -77,6 +93,10 @@ export abstract class WriteRequest<T = unknown> implements TimeoutListener {
    */
   skipsLease = false;
   policy: QuorumPolicy = defaultPolicy;
+  /** True if the request uses ordered commit. */
+  isOrdered = false;
+  /** Set once an ordered request has been forwarded. */
+  identity: RequestIdentity | undefined;
   /** True if the request depends on its keys, but executes without a read quorum. */
   isSloppy = false;
   /** Cleared if provisional metadata could not be resolved, so that a read can proceed. */
@@ -125,6 +145,8 @@ export abstract class WriteRequest<T = unknown> implements TimeoutListener {
   abstract retainBuffers(): void;
   /** Decodes the result from the node that executed the request. */
   abstract decodeResult(bytes: Buffer): T;
+  /** Encodes a result for `decodeResult`, or returns undefined if the request has no such form. */
+  abstract encodeResult(value: T, pop: UnackedPop | undefined): Buffer | undefined;
 
   /** Produces the result if no node can execute the request. */
   get otherwise(): (() => MaybePromise<T>) | undefined {
@@ -144,9 +166,41 @@ export abstract class WriteRequest<T = unknown> implements TimeoutListener {
     return this.origin === 'client' || this.origin === 'nested';
   }
 
-  /** The error of an earlier attempt that may have been applied. It overrides later refusals. */
-  get earlierUncertainty(): RedisError | undefined {
-    return this.retries?.uncertainty;
+  get doubts(): readonly Doubt[] | undefined {
+    return this.retries?.doubts;
+  }
+
+  /** Returns the retry state, which is created when it is first needed. */
+  retryState(): RetryState {
+    this.retries ??= {
+      reroutes: 0,
+      excluded: [],
+      uncertainty: undefined,
+      lastError: undefined,
+      doubts: undefined,
+      isFinal: false,
+    };
+    return this.retries;
+  }
+
+  addDoubt(doubt: Doubt, uncertainty: RedisError): void {
+    const retries = this.retryState();
+    retries.doubts = [...(retries.doubts ?? []), doubt];
+    retries.uncertainty = uncertainty;
+  }
+
+  /** Ends the request with this error, whatever happened to its earlier attempts. */
+  abandon(error: unknown): void {
+    this.retryState().isFinal = true;
+    this.fail(error);
+  }
+
+  /** An earlier attempt that may have been applied overrides a later refusal. */
+  errorToReport(error: unknown): unknown {
+    const { retries } = this;
+    if (retries?.uncertainty === undefined || retries.isFinal) return error;
+    const isResult = this.isOrdered && error instanceof RedisError && resultCodes.has(error.code);
+    return isResult ? error : retries.uncertainty;
   }
 
   enter(listener: RequestListener, isSingleNode: boolean): void {
@@ -219,6 +273,8 @@ export interface RetryState {
   readonly excluded: number[];
   uncertainty: RedisError | undefined;
   lastError: unknown;
+  doubts: readonly Doubt[] | undefined;
+  isFinal: boolean;
 }
 
 export function distinctSlots(recordKeys: readonly RecordKey[]): readonly number[] {

@@ -18,6 +18,7 @@ import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { PointLookupMode } from '../../storage/replica/point-lookup.ts';
 import type { Coordinator, KeysCoordinator } from '../coordinator/common/coordinator.ts';
 import type { QuorumPolicy } from '../coordinator/common/quorum-policy.ts';
+import type { RequestIdentity } from '../coordinator/common/request-identity.ts';
 import type { KeyElements } from './key-elements.ts';
 
 /** Aborts a transaction body that needs data that has not been loaded. */
@@ -165,6 +166,8 @@ export interface TransactionTraits {
   readonly editsString?: boolean;
   /** Set by the forwarding node if it reaches no owner and has chosen a fallback. */
   readonly skipsLease?: boolean;
+  /** Set if the forwarding node has chosen ordered commit. */
+  readonly identity?: RequestIdentity;
 }
 
 /** The form in which a transaction is sent to another node. */
@@ -199,6 +202,8 @@ export interface TransactionOptions<T = unknown> {
   readonly target?: Buffer | undefined;
   /** For a forwarded transaction, the monotonic time at which its sender stops waiting. */
   readonly deadlineMs?: number | undefined;
+  /** For a forwarded transaction, encodes the reply that its receipt keeps. */
+  readonly encodeResult?: ((value: unknown, pop: UnackedPop | undefined) => Buffer) | undefined;
   /**
    * Set if the body does nothing but a plain SET of each key and returns `result`. The pipeline may
    * then store the values without running it.

@@ -168,9 +168,19 @@ export class UnackedPops {
   trackCoordinated(
     popped: readonly PoppedElements[],
   ): PopEntry & { readonly sent: UnackedPop | undefined } {
-    const number = this.#deps.system.random.u48();
+    const pop = this.create(popped);
+    this.trackCreated(pop);
+    return pop;
+  }
+
+  trackCreated({ number, popped }: PopEntry): void {
     const pop = { number, popped, timestamp: this.#timestampOf(popped) };
     if (this.#track(number, pop)) this.#stored.add(pop);
+  }
+
+  /** Assigns an id to a pop that may never be committed. Pass it to `trackCreated` if it is. */
+  create(popped: readonly PoppedElements[]): ReturnType<UnackedPops['trackCoordinated']> {
+    const number = this.#deps.system.random.u48();
     const [first] = popped;
     return {
       number,

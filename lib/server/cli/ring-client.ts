@@ -91,6 +91,8 @@ function vitalsFromInfo(info: ReadonlyMap<string, string>): NodeVitals {
     storageBytes: number('storage_bytes'),
     records: number('records'),
     hints: number('hints_pending'),
+    elections: 0,
+    incompleteLoads: 0,
     pendingPartitions: number('transfer_partitions_pending'),
     isChanging: number('ring_transition') !== 0,
     hasLayoutConflict: number('layout_conflict') === 1,

@@ -86,6 +86,8 @@ export function formatVerdict({ status, summary }: HealthVerdict): string {
 function formatNodes({ nodes }: RingReport, contactedHost: string): string[] {
   const showsTransfers = nodes.some(({ transfer }) => transfer.total > 0);
   const head = ['NODE', 'ADDRESS', 'STATE', 'ZONE', 'VERSION', 'SHARE', 'SIZE', 'HINTS'];
+  const showsElections = nodes.some(({ vitals }) => vitals?.elections);
+  if (showsElections) head.push('ELECTIONS', 'INCOMPLETE');
   const row = ({ name, host, port, state, zone, share, vitals, transfer }: NodeReport) => [
     name,
     formatEndpoint({ host: host || contactedHost, port }),
@@ -95,6 +97,7 @@ function formatNodes({ nodes }: RingReport, contactedHost: string): string[] {
     formatShare(share),
     vitals === null ? '-' : formatHumanSize(vitals.storageBytes),
     vitals?.hints ?? '-',
+    ...(showsElections ? [vitals?.elections ?? '-', vitals?.incompleteLoads ?? '-'] : []),
     ...(showsTransfers ? [transfer.total > 0 ? `${transfer.done}/${transfer.total}` : '-'] : []),
   ];
   return formatTable(showsTransfers ? [...head, 'RECEIVED'] : head, nodes.map(row));

@@ -315,6 +315,7 @@ export class Coordination {
     this.users?.stop();
     await this.#drainDeliveries();
     await leadership.stop();
+    this.operations.stop();
     for (const timer of this.#timers) timer.cancel();
     if (this.#canLeave()) await this.membership.announceLeft();
     this.membership.stop();

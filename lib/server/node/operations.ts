@@ -6,6 +6,7 @@ import type { Topology } from '../../cluster/membership/topology.ts';
 import type { PeerId, PeerRequestHandler } from '../../cluster/transport/transport.ts';
 import { wakesBlockedClients } from '../../commands/stream/stream-format.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
+import { quorumPolicy } from '../../replication/coordinator/common/quorum-policy.ts';
 import { overlappingR } from '../../replication/coordinator/common/read-quorum-tracker.ts';
 import type { MasterSlots } from '../../replication/coordinator/master-slots.ts';
 import {
@@ -15,9 +16,14 @@ import {
 import { CollectionCatchUp } from '../../replication/coordinator/reads/catch-up.ts';
 import { DigestReads } from '../../replication/coordinator/reads/digest-reads.ts';
 import { ElementReads } from '../../replication/coordinator/reads/element-reads.ts';
-import type { ReplicationComponents } from '../../replication/coordinator/ring-reader.ts';
+import type {
+  ReplicationComponents,
+  RingReaderOptions,
+} from '../../replication/coordinator/ring-reader.ts';
 import { RingReader } from '../../replication/coordinator/ring-reader.ts';
 import { SingleNodeReader } from '../../replication/coordinator/single-node-reader.ts';
+import { Consensus } from '../../replication/ordered/consensus.ts';
+import type { CommitServiceDeps } from '../../replication/pipeline/commit-service.ts';
 import { storeCommits } from '../../replication/pipeline/commit-service.ts';
 import { createPipeline } from '../../replication/pipeline/create-pipeline.ts';
 import type { RunCommands } from '../../replication/pipeline/forward-service.ts';
@@ -31,6 +37,7 @@ import { NodeCoordinator } from '../../replication/pipeline/node-coordinator.ts'
 import { NodeTransactions } from '../../replication/pipeline/node-transactions.ts';
 import { pipelineKinds } from '../../replication/pipeline/peer-kinds.ts';
 import type { WritePipeline } from '../../replication/pipeline/pipeline.ts';
+import { applySection } from '../../replication/pipeline/proposal-draft.ts';
 import { QuorumLoader } from '../../replication/pipeline/quorum-loader.ts';
 import { TransactionService } from '../../replication/pipeline/transaction-service.ts';
 import { KeyWaits } from '../../replication/transactions/key-waits.ts';
@@ -63,7 +70,8 @@ export class Operations {
   readonly #deps: ReplicationComponents;
   readonly #options: OperationsDeps;
   readonly #locks = new LockTable();
-  readonly #grantor: LeaseGrantor;
+  readonly #commits: CommitServiceDeps;
+  readonly #consensus: Consensus;
   readonly #forwarder: Forwarder;
   readonly #pipeline: WritePipeline;
   readonly #transactionService: TransactionService;
@@ -81,11 +89,17 @@ export class Operations {
     this.unackedPops = new UnackedPops(deps, () => this.transactions);
     this.coordinator = this.#createCoordinator(records, 'client');
     this.nestedCoordinator = this.#createCoordinator(records, 'nested');
-    this.#grantor = new LeaseGrantor(deps, this.#locks);
+    const grantor = new LeaseGrantor(deps, this.#locks);
     this.#forwarder = new Forwarder(deps);
     const isSingleNode = (): boolean => this.#isSingleNode;
     const { unackedPops, waits } = this;
+    const { locator, replica, ring, settings } = deps;
+    this.#commits = { grantor, records: replica.staging, replica, ring, unackedPops };
+    this.#consensus = new Consensus(deps, (section, executor) =>
+      applySection(this.#commits, section, executor),
+    );
     this.#pipeline = createPipeline(deps, {
+      consensus: this.#consensus,
       forwarder: this.#forwarder,
       locks: this.#locks,
       outside: this.nestedCoordinator,
@@ -94,13 +108,13 @@ export class Operations {
       isSingleNode,
       holdsOnlyCopy: () => options.topology.isOnlyDataHolder && deps.hints.pending === 0,
     });
-    const { locator, ring, settings } = deps;
+
     this.transactions = new NodeTransactions(
       { locator, ring, settings, isSingleNode },
       this.#pipeline,
     );
     this.#transactionService = new TransactionService(deps, {
-      grantor: this.#grantor,
+      grantor,
       waits,
       waitQueues,
       unackedPops,
@@ -111,7 +125,7 @@ export class Operations {
   /** Starts serving requests from peers. */
   start(runCommands: RunCommands): void {
     const deps = this.#deps;
-    const { replica, ring, transport } = deps;
+    const { failover, transport } = deps;
     const { checkPeer } = this.#options;
     const handle = (kind: number, category: PeerRequestCategory, run: PeerRequestHandler): void =>
       transport.handle(kind, (request) => {
@@ -119,19 +133,18 @@ export class Operations {
         return run(request);
       });
     const forwards = new ForwardService(deps, this.#pipeline, runCommands);
-    const { unackedPops } = this;
-    const commits = {
-      grantor: this.#grantor,
-      records: replica.staging,
-      replica,
-      ring,
-      unackedPops,
-    };
     handle(pipelineKinds.forward, 'coordinate', (request) => forwards.handle(request));
     handle(pipelineKinds.checkLeaves, 'read', ({ body }) => answerLeafChecks(deps, body));
-    handle(pipelineKinds.commit, 'keep', (request) => storeCommits(commits, request));
+    handle(pipelineKinds.commit, 'keep', (request) => storeCommits(this.#commits, request));
     new PeerService(deps, { checkAllowed: checkPeer }).start();
     this.#transactionService.start();
+    this.#consensus.start(this.#options.topology, checkPeer);
+    failover.start();
+  }
+
+  stop(): void {
+    this.#consensus.stop();
+    this.#deps.failover.stop();
   }
 
   /** True if new operations skip the stages that involve other nodes. */
@@ -179,7 +192,12 @@ export class Operations {
       counter: (index) => store.counter(index),
       readable: () => store.readable(),
     });
-    const options = { isNested: origin === 'nested', masterSlots: ownSlots };
+    const options: RingReaderOptions = {
+      isNested: origin === 'nested',
+      masterSlots: ownSlots,
+      update: ({ db, key }, update) =>
+        this.nestedCoordinator.update(db, key, update, { policy: quorumPolicy(true, 'nowhere') }),
+    };
     const deps: NodeCoordinatorDeps = {
       locator,
       locks: this.#locks,

@@ -40,6 +40,8 @@ import { TimeoutQueue } from '../../replication/coordinator/common/timeout-queue
 import { UnreplicatedTransactions } from '../../replication/coordinator/common/unreplicated-transactions.ts';
 import type { ReplicationComponents } from '../../replication/coordinator/ring-reader.ts';
 import { readStartupBatchNumber } from '../../replication/handoff/node-rebuild.ts';
+import { AcceptorStore } from '../../replication/ordered/acceptor-store.ts';
+import { Failover } from '../../replication/ordered/failover.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import { deletedRecordsCounter } from '../../storage/records/counters.ts';
 import { KeyLocator } from '../../storage/records/record-key.ts';
@@ -111,6 +113,7 @@ export async function createRingComponents(
   const { system, store, topology } = deps;
   const late: LateBindings = {};
   const opened = await readStartupBatchNumber(store);
+  const acceptorStore = await AcceptorStore.open(store, system);
   const capabilities = await loadCapabilities(deps, late);
   const membership = await Membership.create(deps, deps, {
     silenceMs: getPeerSilenceMs(deps),
@@ -188,7 +191,7 @@ export async function createRingComponents(
   });
   late.components = assembleComponents(deps, {
     ...{ ...members, terms, leadership, lastMessages, damage, sloppyWrites },
-    ...{ inFlight, forwardedTransactions, decisions: writes, retirement },
+    ...{ inFlight, forwardedTransactions, decisions: writes, retirement, acceptorStore },
   });
   return late.components;
 }
@@ -248,7 +251,7 @@ function createLeadership(
 type CreatedComponents = Pick<
   RingComponents,
   | ('decisions' | 'lastMessages' | 'membership' | 'retirement' | 'ring' | 'forwardedTransactions')
-  | ('damage' | 'sloppyWrites' | 'leadership' | 'terms' | 'inFlight')
+  | ('acceptorStore' | 'damage' | 'sloppyWrites' | 'leadership' | 'terms' | 'inFlight')
 >;
 
 function assembleComponents(deps: RingComponentsDeps, created: CreatedComponents): RingComponents {
@@ -257,9 +260,14 @@ function assembleComponents(deps: RingComponentsDeps, created: CreatedComponents
   const { ring, membership, inFlight } = created;
   const settings = watchOperationSettings(config, ring, deps.topology.identity.n);
   const silenceMs = getPeerSilenceMs(deps);
+  const failover = new Failover(
+    { ring, settings, system, transport: deps.transport },
+    silenceMs / 4,
+  );
   return {
     ...deps,
     ...created,
+    failover,
     settings,
     fullDisks: new FullDisks({
       space: deps.store.space,
@@ -279,7 +287,8 @@ function assembleComponents(deps: RingComponentsDeps, created: CreatedComponents
     }),
     rerouteQueue: new RerouteQueue({
       system,
-      coordinatorOf: (slot) => ring.coordinatorOf(slot),
+      coordinatorOf: (slot, isOrdered) =>
+        isOrdered ? failover.executorOf(slot) : ring.coordinatorOf(slot),
       layout: () => ring.oldest,
       expectsCoordinator: (slot) => expectsCoordinator(created, slot),
       isChanging: () => created.leadership.isChanging,

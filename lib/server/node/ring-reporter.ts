@@ -16,6 +16,7 @@ import {
   type Transport,
 } from '../../cluster/transport/transport.ts';
 import type { ImportDeps, MemberView } from '../../commands/core/deps.ts';
+import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
 import { withDiskTimeout } from '../../replication/coordinator/common/query-members.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { HintStore } from '../../storage/replica/hint-store.ts';
@@ -33,6 +34,7 @@ interface RingReporterDeps {
   readonly store: Store;
   readonly losses: DataLossTracker;
   readonly hints: HintStore;
+  readonly counts: OperationCounts;
   readonly coordination: Coordination;
   readonly readiness: Readiness;
   readonly imports: ImportDeps | undefined;
@@ -137,6 +139,8 @@ export class RingReporter {
       storageBytes: store.sizeBytes(),
       records: Math.max(0, store.records - hints.pending),
       hints: hints.pending,
+      elections: this.#deps.counts.slotElections,
+      incompleteLoads: this.#deps.counts.incompleteLoads,
       pendingPartitions: coordination.partitionsToReceive,
       isChanging: topology.isChanging,
       hasLayoutConflict: membership.exchange.hasConflict,

@@ -9,6 +9,8 @@
  *   h  target node id (20 bytes) | data key without its family byte
  *                           a hint for another node
  *   m  name                 node metadata; checksummed
+ *   o  number u48           the state of ordered commit; checksummed
+ *                           (replication/ordered/acceptor-store.ts)
  *   p  number u48           an unacknowledged pop; checksummed
  *                           (replication/transactions/pop-store.ts)
  *   e  atMs u48 | data key  cleanup index: a sibling expires at or after atMs
@@ -19,6 +21,7 @@
  * leaf and a partition are all key ranges. This order is part of the on-disk format and must never
  * change.
  */
+
 import { assert } from '../../base/assert.ts';
 import {
   allocPooled,
@@ -45,6 +48,7 @@ export const keyFamilies = {
   deleted: 0x67,
   hint: 0x68,
   meta: 0x6d,
+  ordered: 0x6f,
   pop: 0x70,
 } as const;
 

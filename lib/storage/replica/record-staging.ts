@@ -5,7 +5,7 @@
 
 import { appendItem, fastFlatMap, mapDefined } from '../../base/arrays.ts';
 import { assert } from '../../base/assert.ts';
-import { emptyBytes, mapKey, maxBorrowedBytes } from '../../base/bytes.ts';
+import { emptyBytes, mapKey, maxBorrowedBytes, sameBytes } from '../../base/bytes.ts';
 import { heartbeatMinItems } from '../../base/heartbeat-thresholds.ts';
 import {
   andThen,
@@ -24,9 +24,10 @@ import { elementKinds, parseElementKey } from '../engine/element-keys.ts';
 import type { CommitWaiter } from '../engine/write-batch.ts';
 import { statusAfterOverwrite } from '../records/cleanup-index.ts';
 import { CurrentRow } from '../records/current-record.ts';
+import type { FlushTimestamps } from '../records/flush-timestamps.ts';
 import { mergeIncoming } from '../records/incoming.ts';
 import { storedCollectionKind } from '../records/meta-row.ts';
-import { parentRecordKey, type RecordKey } from '../records/record-key.ts';
+import { parentRecordKey, parseRecordKey, type RecordKey } from '../records/record-key.ts';
 import { computeRecordStatus } from '../records/record-state.ts';
 import { encodeRecordRow, readRecord, readRecordStatus } from '../records/stored-record.ts';
 import { Collection } from './collections/collection.ts';
@@ -177,7 +178,17 @@ export class RecordStaging implements ReplicaStore {
     const found = recordKey.isNew ? emptyBytes : this.#rows.find(recordKey);
     const isLong = found !== undefined && found.length > maxBorrowedBytes;
     if (isLong && this.#rows.isBusy(recordKey)) return undefined;
-    if (found === undefined) return undefined;
+    return found && this.openRow(recordKey, found, nowMs, flushedBy, usesSummaries);
+  }
+
+  /** Like `open`, with `found` as the key's latest row. */
+  openRow(
+    recordKey: RecordKey,
+    found: Buffer,
+    nowMs: number,
+    flushedBy: Timestamp | undefined,
+    usesSummaries: boolean,
+  ): StagedRecord | undefined {
     const isEvicted = this.#lacksElements(recordKey, found);
     if (isEvicted && !(usesSummaries && this.#elements.collections.findSummarized(recordKey)))
       return undefined;
@@ -307,6 +318,33 @@ export class RecordStaging implements ReplicaStore {
     notifyWhenSettled(stored, waiter);
   }
 
+  /**
+   * Writes rows that were staged in an earlier tick, and whose `previous` rows are copies. They are
+   * merged instead if a record has changed or a database has been flushed since.
+   */
+  writeDeferred(rows: readonly StagedRow[], flushed: FlushTimestamps): MaybePromise<void> {
+    const done = new Deferred<void>();
+    const isWritten = this.#rows.withKeys(
+      rows.map(({ recordKey }) => recordKey),
+      (find) => {
+        const isCurrent = ({ recordKey, previous = emptyBytes }: StagedRow): boolean =>
+          sameBytes(find(recordKey) ?? emptyBytes, previous);
+        if (flushed !== this.#deps.flushed() || !rows.every(isCurrent)) return false;
+        this.write(rows, done);
+        return true;
+      },
+    );
+    return andThen(isWritten, (isDone) => {
+      if (isDone) return done;
+      for (const { recordKey } of rows) this.#elements.collections.invalidate(recordKey);
+      const incoming = rows.map(({ recordKey, row }) => ({
+        recordKey: parseRecordKey(recordKey.storageKey),
+        record: readRecord(row),
+      }));
+      return this.merge(incoming, noop, undefined);
+    });
+  }
+
   writeOne(staged: StagedRow): PendingWrite {
     const { recordKey, previous, row, status } = staged;
     const corruptRows = this.#corruptRowsDeletedBy(staged);
@@ -334,7 +372,7 @@ export class RecordStaging implements ReplicaStore {
   merge(
     incoming: readonly { readonly recordKey: RecordKey; readonly record: Record }[],
     onMerged: (merged: readonly StagedRecord[]) => void,
-    from: string,
+    from: string | undefined,
     ifFits = false,
   ): MaybePromise<void> {
     const { flushed, prunedActors, peerTimestamps, space, system } = this.#deps;

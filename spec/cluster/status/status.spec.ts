@@ -104,8 +104,11 @@ describe('the status reply', () => {
   );
 
   it('keeps format 1, and tolerates added fields', () => {
-    expect(encodeVitals(troubledVitals)).to.deep.equal(stored);
-    expect(decodeVitals(Buffer.concat([stored, Buffer.of(9)]))).to.deep.equal(troubledVitals);
+    const vitals = { ...troubledVitals, elections: 8, incompleteLoads: 2 };
+    const encoded = encodeVitals(vitals);
+    expect(encoded.subarray(0, stored.length)).to.deep.equal(stored);
+    expect(decodeVitals(stored)).to.deep.equal(troubledVitals);
+    expect(decodeVitals(Buffer.concat([encoded, Buffer.of(9)]))).to.deep.equal(vitals);
   });
 
   it('rejects an unknown format', () => {

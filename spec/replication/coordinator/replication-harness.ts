@@ -41,6 +41,8 @@ import { HintedHandoff } from '../../../lib/replication/handoff/hinted-handoff.t
 import { PartitionBootstrap } from '../../../lib/replication/handoff/partition-bootstrap.ts';
 import { PartitionCleanup } from '../../../lib/replication/handoff/partition-cleanup.ts';
 import { TransferService } from '../../../lib/replication/handoff/transfer-service.ts';
+import { AcceptorStore } from '../../../lib/replication/ordered/acceptor-store.ts';
+import { Failover } from '../../../lib/replication/ordered/failover.ts';
 import type { RunCommands } from '../../../lib/replication/pipeline/forward-service.ts';
 import { Operations } from '../../../lib/server/node/operations.ts';
 import { KeyLocator, type RecordKey } from '../../../lib/storage/records/record-key.ts';
@@ -244,10 +246,11 @@ export class ReplicationTestNode {
         sloppyIncrements: false,
       }),
     };
+    const transport = createTransport(harness, this);
     this.deps = {
       system,
       store: replicaHarness.store,
-      transport: createTransport(harness, this),
+      transport,
       ring: view,
       replica: replicaHarness.replica,
       hints: replicaHarness.hints,
@@ -278,7 +281,10 @@ export class ReplicationTestNode {
       expiries: new ExpiryBarrier(system, () => harness.skewMs),
       damage: new DamageTracker(replicaHarness.store),
       lastMessages: { hasRecentDisconnect: false, allDrained: undefined },
-      terms: { hasRecentStart: false, hasChangedWithin: () => false },
+      acceptorStore: new AcceptorStore(replicaHarness.store, system, new Map()),
+      failover: new Failover({ ring: view, settings: () => settings, system, transport }, 10_000),
+      fullDisks: { isFull: () => false },
+      terms: { changes: 0, hasRecentStart: false, hasChangedWithin: () => false },
       leadership: {
         isServing: true,
         grantsLeases: true,

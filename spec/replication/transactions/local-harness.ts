@@ -7,6 +7,7 @@ import type { Coordinator } from '../../../lib/replication/coordinator/common/co
 import { OperationCounts } from '../../../lib/replication/coordinator/common/operation-counts.ts';
 import type { ReplicationComponents } from '../../../lib/replication/coordinator/ring-reader.ts';
 import { SingleNodeReader } from '../../../lib/replication/coordinator/single-node-reader.ts';
+import type { Consensus } from '../../../lib/replication/ordered/consensus.ts';
 import { createPipeline } from '../../../lib/replication/pipeline/create-pipeline.ts';
 import type { Forwarder } from '../../../lib/replication/pipeline/forwarder.ts';
 import { LockTable } from '../../../lib/replication/pipeline/lock-table.ts';
@@ -97,12 +98,15 @@ export class LocalTransactionHarness {
     const pipeline = createPipeline(deps as ReplicationComponents, {
       forwarder: {} as Forwarder,
       quorum: {} as QuorumLoader,
+      consensus: {} as Consensus,
       locks,
       outside: coordinator,
       isSingleNode,
       holdsOnlyCopy: () => this.holdsOnlyCopy,
       unackedPops: {
         trackLocal: () => ({ receipt: emptyBytes, confirm: noop, requeue: noop }),
+        create: (popped) => ({ number: 0, popped, sent: undefined }),
+        trackCreated: noop,
         trackCoordinated: (popped) => ({ number: 0, popped, sent: undefined }),
       },
     });

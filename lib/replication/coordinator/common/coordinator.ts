@@ -150,6 +150,7 @@ export interface GroupReader {
     db: number,
     keys: readonly Buffer[],
     r: number | undefined,
+    strict?: boolean,
   ): MaybePromise<AtomicReadResult>;
 }
 

@@ -40,4 +40,4 @@ export type LeadershipView = Pick<
 >;
 
 /** Reports which other members act as coordinators. */
-export type TermsView = Pick<MemberTerms, 'hasChangedWithin' | 'hasRecentStart'>;
+export type TermsView = Pick<MemberTerms, 'changes' | 'hasChangedWithin' | 'hasRecentStart'>;

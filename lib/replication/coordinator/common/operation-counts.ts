@@ -24,6 +24,15 @@ export class OperationCounts {
    * seen.
    */
   secondRounds = 0;
+  /** Proposals that this node has committed. */
+  orderedCommits = 0;
+  /** Slots that this node has won, and elections that it has lost. */
+  slotElections = 0;
+  electionsFailed = 0;
+  /** Batches that needed a quorum read, because this node differed from a majority. */
+  incompleteLoads = 0;
+  /** Retries that were answered with the result of an earlier attempt. */
+  receiptsReplayed = 0;
   /**
    * Popped elements that were requeued because delivery to the client was not confirmed
    * (replication/transactions/unacked-pops.ts).
@@ -66,6 +75,11 @@ export class OperationCounts {
     this.writesSloppyFallback = 0;
     this.forwards = 0;
     this.secondRounds = 0;
+    this.orderedCommits = 0;
+    this.slotElections = 0;
+    this.electionsFailed = 0;
+    this.incompleteLoads = 0;
+    this.receiptsReplayed = 0;
     this.elementsReturned = 0;
     this.readRepairs = 0;
     this.hintsDelivered = 0;

@@ -1,5 +1,7 @@
 /** Quorum sizes, and what a request may do when too few owners are reachable (rule: sloppy writes). */
 
+import type { RingView } from '../../../cluster/leadership/ring-view.ts';
+
 /** The settings of a database that apply while owners are unreachable. */
 export interface FailureSettings {
   /** `quorum-strict`: only owners count toward a quorum. */
@@ -36,6 +38,8 @@ export interface QuorumPolicy {
   readonly sloppy: SloppyScope;
   /** The 4-bit encoding used in the peer protocol. */
   readonly code: number;
+  /** Rules out ordered commit. Only the client's node needs to know, so `code` omits it. */
+  readonly isDirect?: true;
 }
 
 const policies: readonly QuorumPolicy[] = [undefined, true, false].flatMap((strict, row) =>
@@ -54,6 +58,9 @@ export function quorumPolicyOfCode(code: number): QuorumPolicy | undefined {
 
 export const defaultPolicy: QuorumPolicy = quorumPolicy(undefined, 'nowhere');
 
+/** Strict quorums for the only writer of a ring, which has no need for ordered commit. */
+export const soleWriterPolicy: QuorumPolicy = { ...quorumPolicy(true, 'nowhere'), isDirect: true };
+
 /** True if only owners count toward the quorums of a request in this database. */
 export function isStrict(
   { settings }: { readonly settings: () => { quorum(db: number): Quorum } },
@@ -61,4 +68,22 @@ export function isStrict(
   db: number,
 ): boolean {
   return strict ?? settings().quorum(db).strict;
+}
+
+/** True for a strict request whose quorums are majorities of several owners. */
+export function usesOrderedCommit(
+  deps: {
+    readonly settings: () => { quorum(db: number): Quorum };
+    readonly ring: Pick<RingView, 'allSupport'>;
+  },
+  db: number,
+  strict: boolean | undefined,
+  r?: number,
+  w?: number,
+): boolean {
+  const quorum = deps.settings().quorum(db);
+  if (!(strict ?? quorum.strict) || quorum.n < 2) return false;
+  return (
+    2 * Math.min(r ?? quorum.r, w ?? quorum.w) > quorum.n && deps.ring.allSupport('ordered-commit')
+  );
 }

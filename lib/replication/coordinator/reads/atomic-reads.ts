@@ -173,7 +173,7 @@ class Comparison implements BatchedRequest {
     for (const recordKey of this.#recordKeys) {
       const isOwner = ring.ownersOf(recordKey.slot).includes(ring.self);
       const row = isOwner ? replica.peek(recordKey) : undefined;
-      if (row === undefined) return false;
+      if (row === undefined || this.#deps.unreplicated.proposalFor(recordKey)) return false;
       this.values.push(
         replica.valueReader.visibleIn(recordKey.db, row, false, expiries.slowestClock),
       );

@@ -29,7 +29,7 @@ import {
 import type { TimeoutListener } from '../common/timeout-queue.ts';
 import { QuorumRead, type QuorumReadDeps } from './quorum-read.ts';
 import { compareStatus, stateDigest, writeComparison } from './read-messages.ts';
-import { writeBack } from './write-back.ts';
+import { spareOwners, writeBack } from './write-back.ts';
 
 export interface DigestReadDeps extends QuorumReadDeps {
   readonly expiries: ExpiryBarrier;
@@ -135,7 +135,8 @@ export class DigestReads {
     const { ring, replica } = this.#deps;
     const owners = ring.ownersOf(recordKey.slot);
     const isOwner = owners.includes(ring.self);
-    const row = isOwner ? replica.peek(recordKey) : undefined;
+    const isReadable = isOwner && this.#deps.unreplicated.proposalFor(recordKey) === undefined;
+    const row = isReadable ? replica.peek(recordKey) : undefined;
     const queried = isOwner ? [ring.self] : [];
     if (source !== undefined && source !== ring.self) queried.push(source);
     const query = { recordKey, r: Math.max(minR, queried.length), mapper, source, strict };
@@ -252,11 +253,20 @@ class DigestRead<T> implements BatchedRequest {
     const lagging = others
       .filter((_, at) => !haveSameWinner(records[at] ?? emptyRecord, merged))
       .map(({ member }) => member);
-    if (this.#isOwner && !haveSameWinner(own, merged)) lagging.push(ring.self, ...this.#same);
+    if (this.#isOwner && !haveSameWinner(own, merged)) lagging.push(ring.self);
+    // These members matched the local record before it was reread.
+    lagging.push(...this.#same);
     const isReplicated = lagging.length === 0;
     const settle = (): void => this.#complete(mapper.fromMerged(merged, isReplicated));
     if (isReplicated || !mapper.needsWriteBack) settle();
-    else writeBack(this.#deps, recordKey, merged, lagging, target.atMs).listen(settle, settle);
+    else {
+      const queried = [ring.self, ...this.#same, ...others.map(({ member }) => member)];
+      const spares = spareOwners(this.#deps, recordKey, this.#query, queried);
+      writeBack(this.#deps, recordKey, merged, lagging, { sinceMs: target.atMs, spares }).listen(
+        settle,
+        () => this.#fallBack(target),
+      );
+    }
     if (this.#isOwner || others.length > 1) this.#readRepair.add(recordKey, r);
   }
 

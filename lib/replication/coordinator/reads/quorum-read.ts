@@ -49,7 +49,7 @@ import {
   recordDigest,
   stateDigest,
 } from './read-messages.ts';
-import { writeBack } from './write-back.ts';
+import { spareOwners, writeBack } from './write-back.ts';
 
 export interface QuorumReadDeps extends PeerCallDeps {
   readonly background: AdmissionController;
@@ -181,6 +181,9 @@ export class QuorumRead implements TimeoutListener {
   /** Returns undefined if this node is not an owner and has no hint. */
   #localResponse(member: number): MaybePromise<ReplicaResponse | undefined> {
     const { replica, hints, ring, mac } = this.#deps;
+    const isOrdered = this.#fallbacks === noMembers && this.#tracker.needed > 1;
+    const proposal = isOrdered && this.#deps.unreplicated.proposalFor(this.#recordKey);
+    if (proposal) return proposal.then(() => this.#localResponse(member));
     if (this.#owners.includes(member)) {
       return replica.inspect(this.#recordKey, (held) => {
         const version = stateDigest(held.state, mac);
@@ -286,7 +289,17 @@ export class QuorumRead implements TimeoutListener {
       else {
         const settle = (): void => this.outcome.resolve(record);
         const sinceMs = this.#startedAtMs;
-        writeBack(this.#deps, this.#recordKey, record, lagging, sinceMs).listen(settle, settle);
+        const responded = this.#owners.filter((owner) => this.#tracker.has(owner));
+        const spares = spareOwners(
+          this.#deps,
+          this.#recordKey,
+          { strict: this.#fallbacks === noMembers },
+          responded,
+        );
+        writeBack(this.#deps, this.#recordKey, record, lagging, { sinceMs, spares }).listen(
+          settle,
+          () => this.#fail(responded.length - lagging.length),
+        );
       }
       const damaged = this.#hasRepairQuorum() ? this.#corrupt : noMembers;
       for (const member of [...stale, ...damaged]) this.#repair(member, record, noop);

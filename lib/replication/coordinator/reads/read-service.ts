@@ -1,4 +1,5 @@
 /** Serves peers' reads from the local replica or from hints. */
+
 import { ByteWriter } from '../../../base/byte-writer.ts';
 import { sameBytes } from '../../../base/bytes.ts';
 import { andThen, type MaybePromise } from '../../../base/maybe-promise.ts';
@@ -48,7 +49,7 @@ export class ReadService {
 
   read(body: Buffer): MaybePromise<Buffer> {
     const request = decodeReadRequest(body);
-    const replication = this.#deps.unreplicated.pendingFor(request.recordKey);
+    const replication = this.#deps.unreplicated.hiding(request.recordKey);
     if (replication !== undefined) {
       const ownedBody = Buffer.from(body);
       const read = (): MaybePromise<Buffer> => this.read(ownedBody);
@@ -93,7 +94,7 @@ export class ReadService {
   #peekRow(layout: number, recordKey: RecordKey): LazyRecord | undefined {
     const { replica, ring, unreplicated } = this.#deps;
     const isOwner = layout >= ring.oldest && ring.owns(layout, recordKey.slot);
-    const canServe = isOwner && unreplicated.pendingFor(recordKey) === undefined;
+    const canServe = isOwner && unreplicated.hiding(recordKey) === undefined;
     const row = canServe ? replica.peek(recordKey) : undefined;
     return row && replica.decodeRow(recordKey, row);
   }

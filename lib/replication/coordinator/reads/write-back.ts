@@ -3,7 +3,9 @@
  * written back to the others before the read returns; otherwise a later read from different owners
  * could return the older value (Attiya, Bar-Noy and Dolev, 1995).
  */
-import { Deferred, noop, runWithCallbacks } from '../../../base/maybe-promise.ts';
+
+import { RedisError } from '../../../base/errors.ts';
+import { Deferred, runWithCallbacks } from '../../../base/maybe-promise.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
@@ -11,6 +13,7 @@ import { atDeadline, timeoutForSize } from '../common/deadlines.ts';
 import type { PeerCallDeps } from '../common/deps.ts';
 import { headerForWrite } from '../common/message-header.ts';
 import { coordinatorKinds } from '../common/peer-kinds.ts';
+import { isStrict } from '../common/quorum-policy.ts';
 import { encodeReplicate } from '../common/replicate-messages.ts';
 import type { TimeoutQueue } from '../common/timeout-queue.ts';
 import type { UnreplicatedTransactions } from '../common/unreplicated-transactions.ts';
@@ -18,6 +21,9 @@ import type { UnreplicatedTransactions } from '../common/unreplicated-transactio
 /**
  * Resolves once each of `members` has stored the record or failed, or at the deadline of the read
  * that started at `sinceMs`.
+ *
+ * A strict read passes the owners that it did not query as `spares`. They get the record too, and
+ * the result is rejected unless at least as many nodes store it as `members` has.
  */
 export function writeBack(
   deps: PeerCallDeps & {
@@ -28,32 +34,57 @@ export function writeBack(
   recordKey: RecordKey,
   record: Record,
   members: readonly number[],
-  sinceMs: number,
+  { sinceMs, spares }: { readonly sinceMs: number; readonly spares: readonly number[] | undefined },
 ): Deferred<void> {
   const { ring, transport, replica, unreplicated } = deps;
   const written = new Deferred<void>();
-  const deadline = atDeadline(deps, 0, () => written.resolve(), sinceMs);
-  written.listen(() => deadline.cancel(), noop);
-  let outstanding = members.length;
+  const targets =
+    spares === undefined ? members : [...members, ...spares.filter((spare) => !ring.isDown(spare))];
+  let outstanding = targets.length;
+  let stored = 0;
+  const giveUp = (): void => {
+    if (spares === undefined) written.resolve();
+    else
+      written.reject(new RedisError('CLUSTERDOWN too few replicas have the value that was read'));
+  };
+  const deadline = atDeadline(deps, 0, giveUp, sinceMs);
+  const cancel = (): void => deadline.cancel();
+  written.listen(cancel, cancel);
   const onDone = (): void => {
     outstanding -= 1;
-    if (outstanding === 0) written.resolve();
+    if (stored >= members.length) written.resolve();
+    else if (outstanding === 0) giveUp();
+  };
+  const onStored = (): void => {
+    stored += 1;
+    onDone();
   };
   const send = (): void => {
-    for (const member of members) {
+    for (const member of targets) {
       if (member === ring.self) {
-        runWithCallbacks(() => replica.mergeIfFits(recordKey, record), onDone, onDone);
+        runWithCallbacks(() => replica.mergeIfFits(recordKey, record), onStored, onDone);
         continue;
       }
       const body = encodeReplicate(headerForWrite(deps, recordKey), 0, record);
       const timeoutMs = timeoutForSize(deps, body.length);
       transport
         .call(ring.idOf(member), coordinatorKinds.replicate, body, timeoutMs)
-        .listen(onDone, onDone);
+        .listen(onStored, onDone);
     }
   };
   const replication = unreplicated.pendingFor(recordKey);
   if (replication === undefined) send();
   else replication.listen(send, send);
   return written;
+}
+
+/** Returns the `spares` of a read to which these members have responded. */
+export function spareOwners(
+  deps: PeerCallDeps,
+  { db, slot }: RecordKey,
+  options: { readonly strict?: boolean | undefined },
+  responded: readonly number[],
+): readonly number[] | undefined {
+  if (!isStrict(deps, options, db)) return undefined;
+  return deps.ring.ownersOf(slot).filter((owner) => !responded.includes(owner));
 }

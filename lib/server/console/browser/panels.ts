@@ -1,4 +1,5 @@
 /** The totals, the node table and the slow log. */
+
 import { isResponding, totalTransfer } from '../../../cluster/status/health-core.ts';
 import type { NodeReport } from '../../../cluster/status/ring-report.ts';
 import type { ConsoleState, SlowLogRow, TrafficPoint } from '../api.ts';
@@ -53,6 +54,12 @@ export function nodeTable({ report, traffic }: ConsoleState): Content {
       ({ transfer: { done, total } }) => (total > 0 ? `${done} of ${total}` : unknown),
     ],
   ];
+  if (report.nodes.some(({ vitals }) => vitals?.elections)) {
+    columns.push(
+      ['Elections', 'number', ({ vitals }) => formatCount(vitals?.elections)],
+      ['Incomplete', 'number', ({ vitals }) => formatCount(vitals?.incompleteLoads)],
+    );
+  }
   const rank = (node: NodeReport): number => Number(nodeState(node).tone === 'good');
   return table(
     columns,

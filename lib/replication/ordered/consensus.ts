@@ -1,0 +1,226 @@
+/** Connects this node's acceptor and proposer to its peers, and completes abandoned proposals. */
+
+import { pooledCopy } from '../../base/bytes.ts';
+import { StoreError } from '../../base/errors.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
+import { andThen, Deferred, noop, runWithCallbacks } from '../../base/maybe-promise.ts';
+import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
+import type { Timer } from '../../base/runtime/interfaces.ts';
+import { sleepFor } from '../../base/runtime/interfaces.ts';
+import type { Topology } from '../../cluster/membership/topology.ts';
+import type { PeerId } from '../../cluster/transport/transport.ts';
+import { PeerError } from '../../cluster/transport/transport.ts';
+import type { Store } from '../../storage/engine/store.ts';
+import { hasSpaceFor } from '../../storage/replica/growth.ts';
+import type { DamageTracker } from '../coordinator/common/damage-tracker.ts';
+import { timeoutForSize, transferMs } from '../coordinator/common/deadlines.ts';
+import type { PeerCallDeps, SlotHashes } from '../coordinator/common/deps.ts';
+import { callMember } from '../coordinator/common/outbox.ts';
+import type { UnreplicatedTransactions } from '../coordinator/common/unreplicated-transactions.ts';
+import type { AcceptorDeps } from './acceptor.ts';
+import { Acceptor } from './acceptor.ts';
+import type { AcceptorStore } from './acceptor-store.ts';
+import { isQuorum } from './election-core.ts';
+import type { Failover } from './failover.ts';
+import type { OrderedRequest } from './ordered-messages.ts';
+import {
+  decodeOrderedMessage,
+  decodeOrderedResponse,
+  encodeOrderedMessage,
+  encodeOrderedResponse,
+} from './ordered-messages.ts';
+import { orderedKinds } from './peer-kinds.ts';
+import { Proposer } from './proposer.ts';
+import type { CallResult } from './round.ts';
+import { Voters } from './voters.ts';
+
+/** Settled ids wait this long for a message that is sent anyway. */
+const settleDelayMs = 20;
+const sweepPeriodMs = 100;
+/** A proposal that is held for this long has probably lost its proposer. */
+const abandonedMs = 1000;
+
+export interface ConsensusDeps extends PeerCallDeps {
+  readonly acceptorStore: AcceptorStore;
+  readonly background: AdmissionController;
+  readonly catchUp: (member: number) => MaybePromise<void>;
+  readonly damage: DamageTracker;
+  readonly failover: Pick<Failover, 'isResponsive' | 'watchPeers'>;
+  readonly store: Pick<Store, 'space'>;
+  readonly trees: SlotHashes;
+  readonly unreplicated: UnreplicatedTransactions;
+}
+
+export class Consensus {
+  readonly acceptor: Acceptor;
+  readonly proposer: Proposer;
+  readonly voters: Voters;
+  /** For this node's proposals in flight: stores their rows, which need no decoding. */
+  readonly ownWrites: Map<number, () => MaybePromise<unknown>> = new Map();
+  readonly #deps: ConsensusDeps;
+  /** The ids that have yet to be sent to each member. */
+  readonly #settled = new Map<number, number[]>();
+  #settleTimer: Timer | undefined;
+  #sweepTimer: Timer | undefined;
+  #isSweeping = false;
+  /** Undefined unless the node is running. */
+  #topology: Topology | undefined;
+
+  constructor(deps: ConsensusDeps, apply: AcceptorDeps['apply']) {
+    const { acceptorStore, damage, ring, system, trees, unreplicated } = deps;
+    const layout = (): number => ring.version;
+    this.#deps = deps;
+    this.voters = new Voters(ring);
+    const acceptorDeps: AcceptorDeps = {
+      clock: system.clock,
+      log: acceptorStore,
+      trees,
+      layout,
+      mayHaveLost: () => damage.isPossible,
+      hide: (slots, shown) => unreplicated.trackSlots(slots, shown),
+      apply: (section, executor) => {
+        const write = this.ownWrites.get(section.id);
+        return write === undefined ? apply(section, executor) : write();
+      },
+    };
+    this.acceptor = new Acceptor(acceptorDeps, acceptorStore.saved);
+    this.proposer = new Proposer({
+      self: ring.self,
+      system,
+      acceptor: this.acceptor,
+      layout,
+      votersOf: this.voters.of,
+      call: (member, request) => this.#call(member, request),
+      settle: (member, id) => this.#settle(member, id),
+    });
+  }
+
+  /** `checkPeer` throws if this node must not serve the peer. */
+  start(topology: Topology, checkPeer: (from: PeerId, category: 'read' | 'keep') => void): void {
+    const { failover, ring, store, transport } = this.#deps;
+    transport.handle(orderedKinds.consensus, ({ from, body, ageMs }) => {
+      const message = decodeOrderedMessage(pooledCopy(body));
+      const { op } = message.request;
+      checkPeer(from, op === 'prepare' || op === 'confirm' ? 'read' : 'keep');
+      if (op === 'accept' && (store.space.isFull || !hasSpaceFor(store.space, 2 * body.length)))
+        throw new StoreError('full');
+      failover.watchPeers();
+      this.#scheduleSweep();
+      return andThen(
+        this.acceptor.handle(message, ring.numberOf(from) ?? -1, ageMs),
+        encodeOrderedResponse,
+      );
+    });
+    topology.oldestOpenLayout = () => this.#oldestOpenLayout();
+    this.#topology = topology;
+    if (this.acceptor.held.size > 0) this.#scheduleSweep();
+  }
+
+  stop(): void {
+    this.#topology = undefined;
+    this.#sweepTimer?.cancel();
+    this.flushSettled();
+  }
+
+  /** True if enough owners of each slot are up for an ordered commit. */
+  hasQuorum(slots: readonly number[], w = 0): boolean {
+    for (const slot of slots)
+      if (!isQuorum(this.voters.of(slot), this.#acceptsWrites, w)) return false;
+    return true;
+  }
+
+  readonly #acceptsWrites = (member: number): boolean => this.#deps.ring.acceptsWrites(member);
+
+  /** Call before another node uses the slots, whose election would otherwise find the proposals. */
+  readonly flushSettled = (): void => {
+    this.#settleTimer?.cancel();
+    this.#settleTimer = undefined;
+    for (const member of [...this.#settled.keys()]) this.#call(member, { op: 'settle' });
+  };
+
+  #settle(member: number, id: number): void {
+    const ids = this.#settled.get(member);
+    if (ids === undefined) this.#settled.set(member, [id]);
+    else ids.push(id);
+    this.#settleTimer ??= this.#deps.system.timers.after(settleDelayMs, this.flushSettled);
+  }
+
+  #call(member: number, request: OrderedRequest): Deferred<CallResult> {
+    const deps = this.#deps;
+    const message = { settled: this.#settled.get(member) ?? [], request };
+    this.#settled.delete(member);
+    if (member === deps.ring.self) {
+      this.#scheduleSweep();
+      const response = new Deferred<CallResult>();
+      response.resolveWith(() => this.acceptor.handle(message, member, 0));
+      return response.then(undefined, toCallResult);
+    }
+    const body = encodeOrderedMessage(message);
+    const sentAtMs = deps.system.clock.monotonicMs();
+    const decode = (bytes: Buffer): CallResult => {
+      const response = decodeOrderedResponse(pooledCopy(bytes));
+      deps.background.observe(deps.system.clock.monotonicMs() - sentAtMs);
+      if (response.status === 'other-layout')
+        runWithCallbacks(() => deps.catchUp(member), noop, noop);
+      return response;
+    };
+    const timeoutMs = timeoutForSize(deps, 10 * body.length);
+    return callMember(deps, member, { kind: orderedKinds.consensus, body }, timeoutMs)
+      .then(decode)
+      .then(undefined, toCallResult);
+  }
+
+  #oldestOpenLayout(): number {
+    let oldest = Number.POSITIVE_INFINITY;
+    for (const { proposal } of this.acceptor.held.values())
+      oldest = Math.min(oldest, proposal.layout);
+    return oldest;
+  }
+
+  #scheduleSweep(): void {
+    const topology = this.#topology;
+    if (topology === undefined) return;
+    this.#sweepTimer ??= this.#deps.system.timers.after(sweepPeriodMs, () => {
+      this.#sweepTimer = undefined;
+      if (this.acceptor.held.size > 0) this.#scheduleSweep();
+      this.#sweep(topology);
+    });
+  }
+
+  #sweep(topology: Topology): void {
+    const { ring, system } = this.#deps;
+    if (topology.isChanging) topology.recheck();
+    const nowMs = system.clock.monotonicMs();
+    const abandoned = [...this.acceptor.held.values()].filter((held) => {
+      const { proposal, sender, sinceMs } = held;
+      const isObsolete =
+        proposal.layout < ring.oldest ||
+        (sender === undefined && topology.isRebuilding) ||
+        !proposal.slots.some((slot) => ring.isOwner(slot));
+      if (isObsolete) this.acceptor.drop(held);
+      if (isObsolete || this.ownWrites.has(proposal.id) || !this.hasQuorum(proposal.slots))
+        return false;
+      const isOrphan =
+        sender === undefined || sender === ring.self || !this.#deps.failover.isResponsive(sender);
+      return (
+        nowMs - sinceMs >
+        (isOrphan ? sweepPeriodMs : abandonedMs + transferMs(10 * proposal.payload.length))
+      );
+    });
+    if (abandoned.length === 0 || this.#isSweeping) return;
+    this.#isSweeping = true;
+    void this.proposer
+      .complete(abandoned)
+      // The other owners are trying too, so wait for a random time.
+      .catch(() => sleepFor(system.timers, system.random.below(3 * sweepPeriodMs)))
+      .finally(() => {
+        this.#isSweeping = false;
+      });
+  }
+}
+
+function toCallResult(error: unknown): CallResult {
+  const isSilent =
+    error instanceof PeerError && (error.code !== 'refused' || error.remoteError?.code === 'busy');
+  return { status: isSilent ? 'silent' : 'refused' };
+}

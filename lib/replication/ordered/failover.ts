@@ -1,0 +1,156 @@
+/**
+ * Routes ordered requests around a coordinator that has fallen silent, well before it is marked
+ * down. A wrong guess costs only an election (rule: fencing).
+ *
+ * If another owner still hears the coordinator, only a link is broken. Requests then go to that
+ * owner, which leases their keys, so that two nodes do not keep preempting each other.
+ *
+ *   request    node id (20)
+ *   response   u8 1 if the receiver hears that node
+ */
+
+import { Deferred, noop } from '../../base/maybe-promise.ts';
+import type { Timer } from '../../base/runtime/interfaces.ts';
+import { PeerError } from '../../cluster/transport/transport.ts';
+import type { PeerCallDeps } from '../coordinator/common/deps.ts';
+import { callMember } from '../coordinator/common/outbox.ts';
+import { orderedKinds } from './peer-kinds.ts';
+import { SilenceCore, silenceTickMs } from './silence-core.ts';
+
+/** Peers are watched only for this long after the last ordered request. */
+const idleTicks = 250;
+const askPeriodMs = 200;
+const avoidMs = 500;
+
+interface Witness {
+  hears: boolean;
+  askedAtMs: number;
+}
+
+export class Failover {
+  readonly #deps: PeerCallDeps;
+  readonly #minSilenceMs: number;
+  readonly #peers = new Map<number, SilenceCore>();
+  readonly #avoidedUntilMs = new Map<number, number>();
+  /** What each member has said about each other one. */
+  readonly #witnesses = new Map<string, Witness>();
+  readonly #calls = new Map<Deferred<Buffer>, number>();
+  #timer: Timer | undefined;
+  #tickedAtMs = 0;
+  #idleTicks = 0;
+
+  constructor(deps: PeerCallDeps, minSilenceMs: number) {
+    this.#deps = deps;
+    this.#minSilenceMs = minSilenceMs;
+  }
+
+  start(): void {
+    const { ring, transport } = this.#deps;
+    transport.handle(orderedKinds.hears, ({ body }) => {
+      const member = ring.numberOf(body.toString('hex'));
+      return Buffer.of(Number(member !== undefined && this.isResponsive(member)));
+    });
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+    this.#timer = { cancel: noop };
+  }
+
+  /** Call for all ordered traffic. */
+  watchPeers(): void {
+    this.#idleTicks = 0;
+    this.#timer ??= this.#deps.system.timers.every(silenceTickMs, () => this.#tick());
+  }
+
+  isResponsive(member: number): boolean {
+    return (
+      this.#deps.ring.acceptsWrites(member) &&
+      this.#peers.get(member)?.isSilent !== true &&
+      !this.#avoidedUntilMs.has(member)
+    );
+  }
+
+  /** Bypasses a member that responds, but cannot commit. */
+  avoid(member: number): void {
+    this.#avoidedUntilMs.set(member, this.#deps.system.clock.monotonicMs() + avoidMs);
+  }
+
+  /** The member that holds the slot's lock for ordered requests. */
+  coordinatorOf(slot: number): number | undefined {
+    const { ring } = this.#deps;
+    for (const owner of ring.coordinatorsOf(slot))
+      if (this.isResponsive(owner) && ring.isCoordinating(owner)) return owner;
+    return ring.coordinatorOf(slot);
+  }
+
+  /** The member to which ordered requests on the slot are sent. */
+  executorOf(slot: number): number | undefined {
+    const { ring } = this.#deps;
+    const owners = ring.coordinatorsOf(slot);
+    const coordinator = this.coordinatorOf(slot);
+    if (coordinator === owners[0]) return coordinator;
+    const preferred = owners.find((owner) => ring.isCoordinating(owner));
+    if (preferred === undefined || preferred === coordinator || preferred === ring.self)
+      return coordinator;
+    const relays = (owner: number): boolean =>
+      owner !== ring.self && this.isResponsive(owner) && this.#hears(owner, preferred);
+    return owners.find(relays) ?? coordinator;
+  }
+
+  /** Returns a call that also fails when the member falls silent. */
+  untilSilent(member: number, call: Deferred<Buffer>): Deferred<Buffer> {
+    // A member that is silent already was chosen for lack of any other.
+    if (this.#peers.get(member)?.isSilent) return call;
+    const watched = new Deferred<Buffer>();
+    const forget = (): void => void this.#calls.delete(watched);
+    this.#calls.set(watched, member);
+    watched.listen(forget, forget);
+    call.listen(
+      (reply) => watched.resolve(reply),
+      (error) => watched.reject(error),
+    );
+    return watched;
+  }
+
+  /** Returns the member's last answer, and asks again if that is old. */
+  #hears(member: number, other: number): boolean {
+    const { ring, settings, system } = this.#deps;
+    const name = `${member} ${other}`;
+    const nowMs = system.clock.monotonicMs();
+    const witness = this.#witnesses.get(name) ?? {
+      hears: false,
+      askedAtMs: nowMs - askPeriodMs / 2,
+    };
+    this.#witnesses.set(name, witness);
+    if (nowMs - witness.askedAtMs >= askPeriodMs) {
+      witness.askedAtMs = nowMs;
+      const message = { kind: orderedKinds.hears, body: ring.idBytesOf(other) };
+      callMember(this.#deps, member, message, settings().timeoutMs).listen((reply) => {
+        witness.hears = reply[0] === 1;
+      }, noop);
+    }
+    return witness.hears;
+  }
+
+  #tick(): void {
+    const { ring, system, transport } = this.#deps;
+    const nowMs = system.clock.monotonicMs();
+    if (nowMs - this.#tickedAtMs < silenceTickMs / 2) return;
+    this.#tickedAtMs = nowMs;
+    for (const member of ring.others) {
+      const peer = this.#peers.get(member) ?? new SilenceCore(this.#minSilenceMs);
+      this.#peers.set(member, peer);
+      peer.tick(transport.receiveCount(ring.idOf(member)), ring.isDown(member));
+    }
+    for (const [member, untilMs] of this.#avoidedUntilMs)
+      if (untilMs < nowMs) this.#avoidedUntilMs.delete(member);
+    for (const [call, member] of this.#calls)
+      if (this.#peers.get(member)?.isSilent) call.reject(new PeerError('timeout'));
+    this.#idleTicks += 1;
+    if (this.#idleTicks < idleTicks || this.#calls.size > 0) return;
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    for (const state of [this.#peers, this.#witnesses, this.#avoidedUntilMs]) state.clear();
+  }
+}

@@ -1,0 +1,37 @@
+/**
+ * The contents of a proposal. It has one section, unless it was merged from several proposals.
+ *
+ *   section   id of the original proposal u48 | receipts (receipt-log.ts) | pops (pop-messages.ts)
+ *             | transactions (pipeline/commit-messages.ts)
+ *
+ * The last three are length-prefixed. The receipts include one for the proposal itself.
+ */
+
+import { ByteReader } from '../../base/byte-reader.ts';
+import { ByteWriter } from '../../base/byte-writer.ts';
+import type { RequestId } from '../coordinator/common/request-identity.ts';
+
+export interface PayloadSection {
+  readonly id: number;
+  readonly receipts: Buffer;
+  readonly pops: Buffer;
+  readonly transactions: Buffer;
+}
+
+export function proposalReceiptId(proposalId: number): RequestId {
+  return { origin: 0, sequence: proposalId };
+}
+
+export function encodePayload({ id, receipts, pops, transactions }: PayloadSection): Buffer {
+  const writer = new ByteWriter(24 + receipts.length + pops.length + transactions.length).u48(id);
+  return writer.lengthPrefixed(receipts).lengthPrefixed(pops).lengthPrefixed(transactions).finish();
+}
+
+export function decodePayload(payload: Buffer): readonly PayloadSection[] {
+  const reader = new ByteReader('a proposal', payload);
+  const part = (): Buffer => reader.bytes(reader.varint());
+  const sections: PayloadSection[] = [];
+  while (!reader.isAtEnd)
+    sections.push({ id: reader.u48(), receipts: part(), pops: part(), transactions: part() });
+  return sections;
+}

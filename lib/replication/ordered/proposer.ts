@@ -1,0 +1,269 @@
+/**
+ * The proposing side of ordered commit: Paxos for each slot, in which the winner of an election
+ * keeps its ballot until another node takes the slot (docs/internals/ordered-commit.md).
+ */
+
+import type { MaybePromise } from '../../base/maybe-promise.ts';
+import { Deferred, noop } from '../../base/maybe-promise.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
+import { waitAtMost } from '../../base/runtime/interfaces.ts';
+import type { Acceptor } from './acceptor.ts';
+import { claimOf } from './acceptor.ts';
+import type { Claim, Proposal } from './acceptor-core.ts';
+import type { OwnerSets } from './election-core.ts';
+import { countVotes, mergeProposals } from './election-core.ts';
+import type { OrderedRequest, Prepare, ReportedProposal, Vote } from './ordered-messages.ts';
+import type { CallResult, RoundOptions } from './round.ts';
+import { Round, RoundFailure } from './round.ts';
+
+export interface ProposerDeps {
+  readonly self: number;
+  readonly system: Pick<System, 'clock' | 'random' | 'timers'>;
+  readonly acceptor: Pick<Acceptor, 'core'>;
+  layout(): number;
+  /** The slot's voters in each active layout. Equal results must be the same object. */
+  votersOf(slot: number): OwnerSets;
+  /** Calls a member, which may be this node. Never rejects. */
+  call(member: number, request: OrderedRequest): Deferred<CallResult>;
+  /** Tells a member that a majority has applied the proposal. It may be delayed or lost. */
+  settle(member: number, id: number): void;
+}
+
+export type ElectionRequest = Pick<Prepare, 'retriedSlots' | 'lookUps' | 'lookBackMs'> &
+  Pick<Claim, 'slots'>;
+
+export interface Election {
+  readonly claim: Claim;
+  readonly votes: ReadonlyMap<number, Vote>;
+}
+
+/** How long an election waits for further votes, if those of its majority are of limited use. */
+const extraVotesMs = 100;
+/** An election is abandoned if it keeps finding proposals, because another node is using the slots. */
+const maxPasses = 8;
+const noLookUps = { retriedSlots: [], lookUps: [], lookBackMs: 0 };
+
+export class Proposer {
+  /** Proposals that this node has completed for others, or after a failure of its own. */
+  recoveries = 0;
+  readonly #deps: ProposerDeps;
+  /** Higher ballots that other owners have reported: per slot, and for all slots. */
+  readonly #rivals = new Map<number, number>();
+  #floor = 0;
+  /** The running recovery, which this node's elections must not preempt. */
+  #recovery: { readonly slots: Set<number>; readonly done: Deferred<void> } | undefined;
+
+  constructor(deps: ProposerDeps) {
+    this.#deps = deps;
+  }
+
+  /** The highest ballot known for the slot. */
+  highestBallot(slot: number): number {
+    const rival = this.#rivals.size === 0 ? 0 : (this.#rivals.get(slot) ?? 0);
+    return Math.max(this.#deps.acceptor.core.promised(slot), this.#floor, rival);
+  }
+
+  votersOf(slots: readonly number[]): OwnerSets {
+    const first = this.#deps.votersOf(slots[0] ?? 0);
+    if (slots.every((slot) => this.#deps.votersOf(slot) === first)) return first;
+    return [...new Set(slots.flatMap((slot) => this.#deps.votersOf(slot)))];
+  }
+
+  /**
+   * Wins the slots. Every proposal that was chosen for them has then been applied by one of the
+   * voters before it voted. All methods reject with a RoundFailure.
+   */
+  async elect(request: ElectionRequest): Promise<Election> {
+    const { clock } = this.#deps.system;
+    const sinceMs = clock.monotonicMs() - request.lookBackMs;
+    let won: Claim | undefined;
+    for (let pass = 0; pass < maxPasses; pass += 1) {
+      while (request.slots.some((slot) => this.#recovery?.slots.has(slot)))
+        await this.#recovery?.done;
+      const claim = won ?? this.#newClaim(request.slots);
+      const lookBackMs = clock.monotonicMs() - sinceMs;
+      const { votes, open, isMixed } = await this.#prepare(claim, won !== undefined, {
+        ...request,
+        lookBackMs,
+      });
+      if (open.length === 0 && (won !== undefined || !isMixed)) return { claim, votes };
+      await this.complete(open);
+      won = open.every(({ isChosen }) => isChosen) ? claim : undefined;
+    }
+    throw new RoundFailure(false);
+  }
+
+  /** Resolves if no other node had won any of the slots when this was called. */
+  confirm(claim: Claim): Deferred<void> {
+    return this.#broadcast({ op: 'confirm', claim }, { sets: this.votersOf(claim.slots) }).quorum;
+  }
+
+  /**
+   * Resolves once this node, a majority and at least `w` owners have applied the proposal. After a
+   * failure, it may still be chosen. `onMissed` is called for owners that lack a chosen proposal.
+   */
+  propose(proposal: Proposal, w: number, onMissed: (member: number) => void): Deferred<void> {
+    const { self } = this.#deps;
+    const sets = this.votersOf(proposal.slots);
+    const [owners = []] = sets;
+    const isDecisive = sets.length === 1 && owners.length <= 3 && owners.includes(self);
+    const request = { op: 'accept', proposal, isDecisive } as const;
+    const accepted = new Round(this.#deps.system.timers, { sets });
+    const calls = new Map<number, Deferred<CallResult>>();
+    const send = (member: number): void => {
+      const call = this.#call(
+        member,
+        member === self ? { ...request, isDecisive: false } : request,
+      );
+      calls.set(member, call);
+      call.listen((result) => accepted.add(member, result), noop);
+    };
+    if (isDecisive) {
+      // Any other owner completes the majority, provided that this node has logged the proposal.
+      send(self);
+      calls.get(self)?.listen(({ status }) => {
+        if (status !== 'ok') accepted.quorum.reject(new RoundFailure(status === 'refused'));
+        else for (const member of owners) if (member !== self) send(member);
+      }, noop);
+    } else for (const member of accepted.members) send(member);
+    const learnAfter = (member: number, { status }: CallResult): MaybePromise<CallResult> => {
+      if (status === 'silent' || status === 'refused') return { status };
+      if (status === 'ok' && isDecisive && member !== self) return { status };
+      const body = status === 'ok' && member !== self ? undefined : proposal;
+      return this.#call(member, {
+        op: 'learn',
+        layout: proposal.layout,
+        id: proposal.id,
+        proposal: body,
+      });
+    };
+    const learn = (member: number): Deferred<CallResult> =>
+      (calls.get(member) as Deferred<CallResult>).then((result) => learnAfter(member, result));
+    const required = accepted.members.includes(self) ? self : undefined;
+    return accepted.quorum.then(() =>
+      this.#applyOnQuorum(proposal, { sets, w, required }, learn, onMissed),
+    );
+  }
+
+  /** Finishes proposals whose proposer may have failed (rule: proposal recovery). */
+  async complete(open: readonly ReportedProposal[]): Promise<void> {
+    await Promise.all(
+      open.filter(({ isChosen }) => isChosen).map(({ proposal }) => this.#spread(proposal)),
+    );
+    const slots = open.flatMap(({ isChosen, proposal }) => (isChosen ? [] : proposal.slots));
+    if (slots.length === 0) return;
+    // The running recovery probably covers the same proposals. If not, the caller finds them again.
+    if (this.#recovery !== undefined) return this.#recovery.done;
+    const recovery = { slots: new Set(slots), done: new Deferred<void>() };
+    this.#recovery = recovery;
+    try {
+      await this.#recover(recovery.slots);
+    } finally {
+      this.#recovery = undefined;
+      recovery.done.resolve();
+    }
+  }
+
+  /** Wins all slots of the open proposals, and proposes them again. That supersedes any others. */
+  async #recover(slots: Set<number>): Promise<void> {
+    for (;;) {
+      const claim = this.#newClaim([...slots]);
+      const { open } = await this.#prepare(claim, false, noLookUps);
+      for (const { proposal } of open) for (const slot of proposal.slots) slots.add(slot);
+      if (slots.size > claim.slots.length) continue;
+      await this.propose(mergeProposals(this.#deps.system.random.u48(), claim, open), 0, noop);
+      this.recoveries += open.length;
+      return;
+    }
+  }
+
+  /** A chosen proposal needs no ballot. */
+  #spread(proposal: Proposal): Deferred<void> {
+    const request = {
+      op: 'learn',
+      layout: this.#deps.layout(),
+      id: proposal.id,
+      proposal,
+    } as const;
+    const sets = this.votersOf(proposal.slots);
+    return this.#applyOnQuorum(proposal, { sets }, (member) => this.#call(member, request), noop);
+  }
+
+  #applyOnQuorum(
+    { id }: Proposal,
+    options: RoundOptions,
+    learn: (member: number) => Deferred<CallResult>,
+    onMissed: (member: number) => void,
+  ): Deferred<void> {
+    const applied = new Round(this.#deps.system.timers, options);
+    for (const member of applied.members) {
+      learn(member).listen((result) => {
+        if (result.status !== 'ok' && result.status !== 'unknown-proposal') onMissed(member);
+        applied.add(member, result);
+      }, noop);
+    }
+    return applied.quorum.then(() => {
+      for (const member of applied.members) this.#deps.settle(member, id);
+    });
+  }
+
+  #newClaim(slots: readonly number[]): Claim {
+    const ballots = slots.map((slot) => this.highestBallot(slot) + 1);
+    for (const slot of slots) this.#rivals.delete(slot);
+    return { layout: this.#deps.layout(), slots, ballots };
+  }
+
+  async #prepare(
+    claim: Claim,
+    isRepeated: boolean,
+    { retriedSlots, lookUps, lookBackMs }: Omit<ElectionRequest, 'slots'>,
+  ) {
+    const { self, system, votersOf } = this.#deps;
+    const sets = this.votersOf(claim.slots);
+    const required = sets.some((owners) => owners.includes(self)) ? self : undefined;
+    const round = this.#broadcast(
+      { op: 'prepare', claim, isRepeated, retriedSlots, lookUps, lookBackMs },
+      { sets, required },
+    );
+    await round.quorum;
+    const first = [...votesIn(round).values()];
+    // Another owner may have what a damaged or restarted voter has forgotten.
+    if (first.some(({ mayHaveLost }) => mayHaveLost)) await round.complete;
+    else if (
+      lookUps.length > 0 &&
+      first.some(({ memoryMs }) => memoryMs < lookBackMs + extraVotesMs)
+    )
+      await waitAtMost(system.timers, extraVotesMs, Promise.resolve(round.complete));
+    const votes = votesIn(round);
+    const owns = (member: number, slot: number): boolean =>
+      votersOf(slot).some((owners) => owners.includes(member));
+    if (claim.layout !== this.#deps.layout()) throw new RoundFailure(false);
+    return { votes, ...countVotes(claim.slots, votes, owns) };
+  }
+
+  #broadcast(request: OrderedRequest, options: RoundOptions): Round {
+    const round = new Round(this.#deps.system.timers, options);
+    for (const member of round.members)
+      this.#call(member, request).listen((result) => round.add(member, result), noop);
+    return round;
+  }
+
+  #call(member: number, request: OrderedRequest): Deferred<CallResult> {
+    return this.#deps.call(member, request).then((result) => {
+      if (result.status !== 'preempted' || request.op === 'learn' || request.op === 'settle')
+        return result;
+      this.#floor = Math.max(this.#floor, result.floor);
+      for (const [at, slot] of claimOf(request).slots.entries()) {
+        const promised = result.promised[at] ?? 0;
+        if (promised > this.highestBallot(slot)) this.#rivals.set(slot, promised);
+      }
+      return result;
+    });
+  }
+}
+
+function votesIn({ results }: Round): ReadonlyMap<number, Vote> {
+  const votes = new Map<number, Vote>();
+  for (const [member, result] of results) if (result.status === 'vote') votes.set(member, result);
+  return votes;
+}

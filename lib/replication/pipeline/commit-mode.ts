@@ -1,0 +1,28 @@
+/** Chooses between ordered and direct commit (docs/internals/ordered-commit.md). */
+
+import { peerErrorTexts } from '../../base/error-codes.ts';
+import { RedisError } from '../../base/errors.ts';
+import type { PeerCallDeps } from '../coordinator/common/deps.ts';
+import { usesOrderedCommit } from '../coordinator/common/quorum-policy.ts';
+import type { WriteRequest } from './write-request.ts';
+
+/** Asks the client's node to send the request again for a direct commit. Nothing was written. */
+export const needsDirectCommit: RedisError = new RedisError(
+  peerErrorTexts.needsDirectCommit,
+  'needs-direct',
+);
+
+/** Copying and logging a larger proposal would stall the owners until they consider each other down. */
+export const maxOrderedBytes: number = 16 * 1024 * 1024;
+
+/** Writes with a causal context are meant to be concurrent, so they are never ordered. */
+export function shouldOrder(
+  deps: Pick<PeerCallDeps, 'ring' | 'settings'>,
+  request: WriteRequest,
+): boolean {
+  const first = request.recordKeys[0];
+  if (first === undefined || request.access === 'context' || request.valueBytes > maxOrderedBytes)
+    return false;
+  if (request.policy.isDirect) return false;
+  return usesOrderedCommit(deps, first.db, request.policy.strict, request.r, request.w);
+}

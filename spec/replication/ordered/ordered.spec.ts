@@ -1,0 +1,65 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { decodeAcceptorRow } from '../../../lib/replication/ordered/acceptor-store.ts';
+import {
+  decodeOrderedMessage,
+  decodeOrderedResponse,
+  encodeOrderedMessage,
+  encodeOrderedResponse,
+} from '../../../lib/replication/ordered/ordered-messages.ts';
+import { ReceiptLog } from '../../../lib/replication/ordered/receipt-log.ts';
+import { SilenceCore, silenceTickMs } from '../../../lib/replication/ordered/silence-core.ts';
+import { root } from '../../support/root.ts';
+import { sampleMessages, sampleProposal, sampleReceipts, sampleResponses } from './samples.ts';
+
+describe('the formats of ordered commit', () => {
+  const fixture = JSON.parse(readFileSync(join(root, 'spec/fixtures/ordered-commit-v1'), 'utf8'));
+  const stored = (name: string): Buffer[] =>
+    fixture[name].map((hex: string) => Buffer.from(hex, 'hex'));
+
+  it('reads and writes the messages of version 1', () => {
+    expect(stored('messages').map(decodeOrderedMessage)).to.deep.equal(sampleMessages);
+    expect(sampleMessages.map(encodeOrderedMessage)).to.deep.equal(stored('messages'));
+    expect(stored('responses').map(decodeOrderedResponse)).to.deep.equal(sampleResponses);
+    expect(sampleResponses.map(encodeOrderedResponse)).to.deep.equal(stored('responses'));
+  });
+
+  it('reads the rows of version 1, and names an unknown version', () => {
+    expect(stored('rows').map((row, at) => decodeAcceptorRow(at * 2000, row))).to.deep.equal([
+      { ceiling: 9 },
+      { ranks: new Array(8).fill({ layout: 3, ballot: 4 }) },
+      { proposal: sampleProposal },
+    ]);
+    expect(() => decodeAcceptorRow(0, Buffer.of(2))).to.throw('unknown version 2');
+  });
+});
+
+describe('ReceiptLog', () => {
+  it('finds a receipt until it is evicted, and then admits the gap', () => {
+    const log = new ReceiptLog(0, 100_000);
+    const id = { origin: 7, sequence: 9 };
+    log.add(sampleReceipts, 10);
+    expect(log.find([id], 0)).to.deep.equal(sampleReceipts);
+    expect(log.find([{ ...id, origin: 8 }], 0)).to.have.length(0);
+    log.add(Buffer.alloc(14 * 5000), 20);
+    expect(log.find([id], 0)).to.have.length(0);
+    expect(log.completeSinceMs).to.equal(10);
+  });
+});
+
+describe('SilenceCore', () => {
+  it('gives a peer more time after a long gap, until it has been steady again', () => {
+    const peer = new SilenceCore(200);
+    let received = 0;
+    const measure = () => {
+      peer.tick(++received, false);
+      let ms = 0;
+      for (; !peer.isSilent; ms += silenceTickMs) peer.tick(received, false);
+      return ms;
+    };
+    expect([measure(), measure()]).to.deep.equal([200, 300]);
+    for (let tick = 0; tick < 500; tick += 1) peer.tick(++received, false);
+    expect(measure()).to.equal(200);
+  });
+});

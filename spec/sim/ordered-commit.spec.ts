@@ -1,0 +1,68 @@
+import { expect } from 'chai';
+import { simulateSeed } from './kinds.ts';
+import { SimRing } from './sim-ring.ts';
+
+describe('ordered commit', () => {
+  for (const [kind, runs, title] of [
+    ['consensus', 100, 'gives each version of a slot one author'],
+    ['fencing', 12, 'is linearizable under overlapping faults'],
+    ['late-proposals', 6, 'keeps an expired key expired'],
+    ['failovers', 12, 'hides one fault from the clients of other nodes'],
+  ] as const) {
+    it(title, async () => {
+      for (let seed = 1; seed <= runs; seed += 1)
+        expect((await simulateSeed(seed, kind)).failures, `seed ${seed}`).to.deep.equal([]);
+    }).timeout(120_000);
+  }
+
+  const startRing = async (nodes = 3) => {
+    const ring = await new SimRing(1, {
+      nodes,
+      directives: { 'quorum-strict': 'yes' },
+    }).bootstrap();
+    await ring.time.advance(3000);
+    const total = async (field: string) => {
+      let sum = 0;
+      for (const node of ring.present) sum += Number((await ring.info(node)).get(field));
+      return sum;
+    };
+    return { ring, total };
+  };
+
+  for (const nodes of [2, 5]) {
+    it(`elects a slot once on ${nodes} healthy nodes, and then reads no quorum`, async () => {
+      const { ring, total } = await startRing(nodes);
+      for (let count = 1; count <= 20; count += 1)
+        expect(await ring.run(count % nodes, 'INCR', 'k')).to.equal(count);
+      expect(await total('slot_elections')).to.equal(1);
+      expect(await total('ordered_commits')).to.equal(20);
+      expect(await total('incomplete_loads')).to.equal(0);
+    });
+  }
+
+  it('keeps the order of a pipeline whose coordinator hangs', async () => {
+    const { ring } = await startRing();
+    const connection = ring.connect(0);
+    for (const node of [1, 2]) {
+      const replies = Array.from({ length: 200 }, (_, at) =>
+        connection.send('INCR', `k${node}:${at % 10}`),
+      );
+      await ring.time.advance(1);
+      ring.pause(node);
+      expect(await ring.time.run(Promise.all(replies))).to.deep.equal(
+        replies.map((_, at) => 1 + Math.floor(at / 10)),
+      );
+      ring.resume(node);
+      await ring.time.advance(20_000);
+      for (let key = 0; key < 10; key += 1)
+        expect(await ring.run(node, 'GET', `k${node}:${key}`)).to.equal('20');
+    }
+  });
+
+  it('runs a transaction that flushes the database from any node', async () => {
+    const { ring } = await startRing();
+    const script = "redis.call('FLUSHDB') return redis.call('INCR', KEYS[1])";
+    for (const node of ring.present)
+      expect(await ring.run(node, 'EVAL', script, 1, 'k')).to.equal(1);
+  });
+});

@@ -1,0 +1,151 @@
+/** Mutants for ordered commit. */
+
+import type { Mutant } from './mutant-types.ts';
+
+export const orderedMutants: readonly Mutant[] = [
+  {
+    name: 'ordered-accepts-old-ballot',
+    why: 'an owner accepts a proposal from a deposed coordinator',
+    only: 'consensus',
+    edits: [
+      {
+        file: 'lib/replication/ordered/acceptor.ts',
+        find: '!this.core.allows(proposal)',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'ordered-promises-twice',
+    why: 'two nodes win the same ballot',
+    only: 'consensus',
+    edits: [
+      {
+        file: 'lib/replication/ordered/acceptor-core.ts',
+        find: '> this.promised(slot)',
+        replace: '>= this.promised(slot)',
+      },
+    ],
+  },
+  {
+    name: 'ordered-forgets-promises',
+    why: 'a restarted owner forgets its promises',
+    runs: 10_000,
+    only: 'consensus',
+    edits: [
+      {
+        file: 'lib/replication/ordered/acceptor-core.ts',
+        find: 'this.floor = floor',
+        replace: 'this.floor = 0',
+      },
+    ],
+  },
+  {
+    name: 'ordered-unconfirmed-read',
+    why: 'a deposed coordinator serves reads',
+    only: 'consensus',
+    edits: [
+      {
+        file: 'lib/replication/ordered/acceptor.ts',
+        find: 'this.core.allows(request.claim)',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'ordered-skips-recovery',
+    why: 'an election ignores open proposals',
+    only: 'consensus',
+    edits: [
+      {
+        file: 'lib/replication/ordered/election-core.ts',
+        find: 'open: [...open.values()]',
+        replace: 'open: []',
+      },
+    ],
+  },
+  {
+    name: 'ordered-revives-superseded',
+    why: 'an election recovers a superseded proposal',
+    only: 'consensus',
+    edits: [
+      {
+        file: 'lib/replication/ordered/election-core.ts',
+        find: '(slot) => highest.get(slot)',
+        replace: '() => undefined',
+      },
+    ],
+  },
+  {
+    name: 'ordered-always-complete',
+    why: 'a coordinator trusts a copy that lacks writes',
+    only: 'consensus',
+    edits: [
+      {
+        file: 'lib/replication/ordered/slot-holdings.ts',
+        find: 'isQuorum(voters(slot), isEqual)',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'ordered-applies-early',
+    why: 'records are stored before a majority has accepted them',
+    only: 'consensus',
+    edits: [
+      {
+        file: 'lib/replication/ordered/acceptor.ts',
+        find: 'if (!isDecisive) return',
+        replace: 'if (false) return',
+      },
+    ],
+  },
+  {
+    name: 'ordered-disabled',
+    why: 'strict mode uses direct commit',
+    only: 'fencing',
+    edits: [
+      {
+        file: 'lib/replication/coordinator/common/quorum-policy.ts',
+        find: "deps.ring.allSupport('ordered-commit')",
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'ordered-ignores-receipts',
+    why: 'a retry runs again although it was committed',
+    only: 'failovers',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/claimer.ts',
+        find: 'identity && receipts.get(requestIdText(identity))',
+        replace: 'undefined',
+      },
+    ],
+  },
+  {
+    name: 'ordered-runs-old-attempt',
+    why: 'a delayed first attempt runs after its retry',
+    only: 'failovers',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/claimer.ts',
+        find: 'identity.sentAtMs <= this',
+        replace: 'false && 0 <= this',
+      },
+    ],
+  },
+  {
+    name: 'ordered-unordered-expiry',
+    why: 'a key is reported as expired while a proposal extends its life',
+    only: 'late-proposals',
+    edits: [
+      {
+        file: 'lib/replication/coordinator/reads/strict-read.ts',
+        find: 'await writeNothing();',
+        replace: '',
+      },
+    ],
+  },
+];
