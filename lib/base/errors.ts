@@ -1,4 +1,5 @@
 /** Expected failures. A bug in this program is reported with `assert` instead. */
+
 import { defaultErrorCode, type ErrorCode, peerErrorTexts } from './error-codes.ts';
 
 /** An error for a client or a peer. The message is the complete RESP error, prefix included. */
@@ -9,6 +10,11 @@ export class RedisError extends Error {
     super(text);
     this.name = 'RedisError';
     this.code = code;
+  }
+
+  /** True for the reply of a command that has run. A script can return any text, even a refusal's. */
+  get isResult(): boolean {
+    return false;
   }
 }
 

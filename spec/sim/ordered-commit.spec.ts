@@ -15,10 +15,10 @@ describe('ordered commit', () => {
     }).timeout(120_000);
   }
 
-  const startRing = async (nodes = 3) => {
+  const startRing = async (nodes = 3, strict = 'yes') => {
     const ring = await new SimRing(1, {
       nodes,
-      directives: { 'quorum-strict': 'yes' },
+      directives: { 'quorum-strict': strict },
     }).bootstrap();
     await ring.time.advance(3000);
     const total = async (field: string) => {
@@ -58,6 +58,18 @@ describe('ordered commit', () => {
         expect(await ring.run(node, 'GET', `k${node}:${key}`)).to.equal('20');
     }
   });
+
+  for (const strict of ['yes', 'no']) {
+    it(`does not retry a script whose own error resembles a refusal (strict: ${strict})`, async () => {
+      const { ring } = await startRing(5, strict);
+      const script = "redis.call('INCR', KEYS[1]) return redis.error_reply(ARGV[1])";
+      for (const text of ['UNAVAILABLE mine', 'CLUSTERDOWN mine', 'UNCERTAIN mine', 'BUSY mine']) {
+        for (const node of ring.present)
+          expect(await ring.run(node, 'EVAL', script, 1, text, text)).to.equal(`-${text}`);
+        expect(await ring.run(0, 'GET', text), text).to.equal('5');
+      }
+    });
+  }
 
   it('runs a transaction that flushes the database from any node', async () => {
     const { ring } = await startRing();

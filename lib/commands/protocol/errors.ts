@@ -112,6 +112,13 @@ export class RelayedError extends RedisError {
   }
 }
 
+/** The error reply of a command in a transaction that another node has committed. */
+export class RelayedResult extends RelayedError {
+  override get isResult(): boolean {
+    return true;
+  }
+}
+
 /** Converts an expected failure to a reply. Anything else is a bug, and is rethrown. */
 export function toErrorReply(error: unknown): ErrorReply {
   if (error instanceof RedisError) return new ErrorReply(clientText(error), false, error.code);

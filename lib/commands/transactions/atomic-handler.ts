@@ -19,7 +19,7 @@ import type { CommandContext, CommandEntry, Handler, QueuedCommand } from '../co
 import type { Batch } from '../forwarding/forwarded-batch.ts';
 import { RemoteBatch } from '../forwarding/forwarded-batch.ts';
 import { copyArguments } from '../protocol/arguments.ts';
-import { RelayedError, toErrorReply } from '../protocol/errors.ts';
+import { RelayedResult, toErrorReply } from '../protocol/errors.ts';
 import type { Session } from '../session/session.ts';
 import { BlindWrites } from './blind-writes.ts';
 import { createCrossShardRejection, noCommonOwnerError } from './cross-shard.ts';
@@ -249,6 +249,6 @@ export function atomicOnlyHandler(
 export function unwrapSingleReply(reply: Reply): Reply {
   if (!Array.isArray(reply)) return reply;
   const [only = null]: readonly Reply[] = reply;
-  if (only instanceof ErrorReply) throw new RelayedError(only);
+  if (only instanceof ErrorReply) throw new RelayedResult(only);
   return only;
 }

@@ -92,6 +92,7 @@ export class Router {
     const { ring, system } = this.#deps;
     const { member } = request;
     if (member === undefined || request.hasExecuted) return false;
+    if (error instanceof RedisError && error.isResult) return false;
     if (system.clock.monotonicMs() >= request.deadlineMs) return false;
     const retries = request.retryState();
     retries.lastError = error;

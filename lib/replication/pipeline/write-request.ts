@@ -199,7 +199,10 @@ export abstract class WriteRequest<T = unknown> implements TimeoutListener {
   errorToReport(error: unknown): unknown {
     const { retries } = this;
     if (retries?.uncertainty === undefined || retries.isFinal) return error;
-    const isResult = this.isOrdered && error instanceof RedisError && resultCodes.has(error.code);
+    const isResult =
+      this.isOrdered &&
+      error instanceof RedisError &&
+      (error.isResult || resultCodes.has(error.code));
     return isResult ? error : retries.uncertainty;
   }
 
