@@ -425,6 +425,8 @@ export class SimClients implements IssuedOperations, OperationHistory {
       const { operation, tracks } = running;
       const { kind } = operation;
       const steps = kind === 'scan' ? maxPages : timeoutMultiplier(operation, tracks);
+      // A strict MGET is a transaction, which gets four timeouts when it is forwarded.
+      if (kind === 'mget' && this.#plan.strict) dueMs += 4 * this.#plan.timeoutMs;
       dueMs += steps * (this.#plan.timeoutMs + marginMs) + (kind === 'wait' ? waitTimeoutMs : 0);
     }
     return time.timers().after(dueMs, () => {

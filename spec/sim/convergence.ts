@@ -7,13 +7,14 @@
  *   I5   no value covered by an acknowledged delete is present
  *   I17  every node gives the same reply
  */
+
 import { emptyRecord, type Record } from '../../lib/model/causal/record.ts';
 import { coversDot } from '../../lib/model/causal/version-vector.ts';
 import { withoutFlushed } from '../../lib/model/causal/visibility.ts';
 import type { CheckerContext } from './checker-context.ts';
 import type { SimClients } from './clients.ts';
 import { formatDot, siblingContent } from './key-history.ts';
-import { isOverwrittenInBatch } from './overlaid.ts';
+import { isOverwrittenInBatch, isReplacedInProposal } from './overlaid.ts';
 import type { SimPlan } from './plan-types.ts';
 import { isError } from './requests.ts';
 import type { CommandArg } from './sim-connection.ts';
@@ -147,6 +148,8 @@ function checkAcknowledged(
     const writes = history.writesOf(id);
     if (clients.isFlushed(writes) || writes.some((write) => copies.excused.has(write))) continue;
     if (writes.length === 0 && isOverwrittenInBatch(ledger, clients, id, key)) continue;
+    if (writes.length === 0 && plan.strict && isReplacedInProposal(ledger, clients, id, key))
+      continue;
     const recorded = writes.filter(({ dot }) => coversDot(record.vv, dot));
     if (recorded.length === 0) {
       reportViolation(
@@ -234,6 +237,12 @@ export async function checkUsable(
   for (const node of ring.present) {
     const key = keys[node];
     if (key === undefined) continue;
+    // Even an empty strict write needs disk space, and a node takes a moment to notice new space.
+    await ring.until(
+      async () => (await ring.info(node)).get('disk_full') !== '1',
+      readableWithinMs,
+      'the disk has space',
+    );
     const connection = ring.connect(node);
     const requests = [['multi'], ['persist', key], ['exec']];
     const sent = requests.map(([word = '', ...args]) => connection.send(word, ...args));

@@ -11,6 +11,7 @@
  *   I21  nothing is written after a failed batch until the storage is reopened
  *   I25  a node's timestamps always increase, even across restarts
  */
+
 import { fromMapKey, mapKey } from '../../lib/base/bytes.ts';
 import type { Timestamp } from '../../lib/model/causal/hybrid-clock.ts';
 import {
@@ -73,6 +74,8 @@ interface DiskState {
 
 export interface LedgerOptions {
   readonly siblingLimit: number;
+  /** Ordered commit stores records once they are chosen, which may not be in timestamp order. */
+  readonly isStrict?: boolean;
   nowMs(): number;
   /** True if the node may delete its whole record of the key. */
   mayDrop(host: string, key: string, record: Record): boolean;
@@ -341,7 +344,8 @@ export class WriteLedger {
   }
 
   #checkTimestamp(watched: DiskState, where: string, { dot }: KnownWrite): void {
-    if (dot.timestamp <= watched.timestampBeforeBatch && !this.restored.has(watched.node)) {
+    const isInOrder = !this.#options.isStrict && !this.restored.has(watched.node);
+    if (isInOrder && dot.timestamp <= watched.timestampBeforeBatch) {
       this.#reportViolation(
         'I25',
         `${where}: timestamp ${dot.timestamp} was issued after ${watched.timestampBeforeBatch}`,

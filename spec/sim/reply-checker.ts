@@ -11,11 +11,12 @@
  *   watch  in a healthy ring, no two compare-and-set operations replace the same value
  *   scan   a complete scan returns every key that existed throughout, and no key twice
  */
+
 import { coversDot } from '../../lib/model/causal/version-vector.ts';
 import type { CheckerContext, OperationHistory } from './checker-context.ts';
 import type { TrackedOperation } from './checker-deps.ts';
 import { operationIdsIn } from './key-history.ts';
-import { isOverwrittenInBatch } from './overlaid.ts';
+import { isOverwrittenInBatch, isReplacedInProposal } from './overlaid.ts';
 import type { SimPlan } from './plan-types.ts';
 import { ReadYourWritesChecker } from './read-your-writes.ts';
 import { formatReply, isError, keysWrittenBy } from './requests.ts';
@@ -38,6 +39,7 @@ export class ReplyChecker {
   readonly #w: number;
   readonly #hasClockFaults: boolean;
   readonly #hasSlowDisks: boolean;
+  readonly #isStrict: boolean;
   /** For each key, the values that an acknowledged compare-and-set has replaced. */
   readonly #exchanged = new Map<string, Set<unknown>>();
 
@@ -46,6 +48,7 @@ export class ReplyChecker {
     this.#history = history;
     [, , this.#w] = plan.quorum;
     this.#hasClockFaults = plan.actions.some(({ fault }) => fault.kind === 'clock');
+    this.#isStrict = plan.strict;
     this.#hasSlowDisks = plan.actions.some(({ fault }) => fault.kind === 'slow-disk');
     this.#order = new ReadYourWritesChecker(checks, history);
     const { lose, loseAnswer, repeat, delay } = plan.chaos;
@@ -242,7 +245,10 @@ export class ReplyChecker {
     const writes = ledger.historyOf(key).writesOf(id);
     if (writes.some(({ madeInHint }) => madeInHint)) mark('write coordinated by a fallback');
     if (this.#history.isFlushed(writes)) return;
-    if (writes.length === 0 && isOverwrittenInBatch(ledger, this.#history, id, key)) {
+    const isReplaced = (): boolean =>
+      isOverwrittenInBatch(ledger, this.#history, id, key) ||
+      (this.#isStrict && isReplacedInProposal(ledger, this.#history, id, key));
+    if (writes.length === 0 && isReplaced()) {
       mark('acknowledged as replaced within one write');
       return;
     }

@@ -60,6 +60,7 @@ export async function simulate(plan: SimPlan): Promise<SimOutcome> {
   const isPrompt = layoutsMatchDisk(plan);
   const ledger = new WriteLedger(clients, hashes.crc32, {
     siblingLimit: plan.siblingLimit,
+    isStrict: plan.strict,
     nowMs: () => ring.time.nowMs,
     mayDrop: (host, key, record) => {
       const node = ring.machines.findIndex((machine) => machine.host === host);
