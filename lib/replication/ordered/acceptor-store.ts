@@ -63,7 +63,7 @@ export class AcceptorStore implements AcceptorLog {
   readonly #keys = new Map<number, Buffer>();
   readonly #freeKeys: Buffer[] = [];
   #nextRow = firstProposalRow;
-  /** Rows of ranks whose last write has failed. */
+  /** The rows of accepted ballots that must be written with the next proposal. */
   readonly #unsaved = new Set<number>();
   #ceiling: number;
   #raising: Deferred<void> | undefined;

@@ -17,14 +17,14 @@ import type { PayloadSection } from './payload.ts';
 import { decodePayload, proposalReceiptId } from './payload.ts';
 import { ReceiptLog } from './receipt-log.ts';
 
-/** What an acceptor finds on disk at startup. */
+/** The acceptor state recovered at startup. */
 export interface SavedAcceptor {
   readonly core: AcceptorCore;
   readonly proposals: readonly Proposal[];
 }
 
 export interface AcceptorLog {
-  /** Makes sure that the floor of the next process is at least `ballot`, even after a power loss. */
+  /** Durably raises the ballot ceiling to at least `ballot`, so that promises survive a restart. */
   reserve(ballot: number): MaybePromise<void>;
   /** Stores a proposal together with the accepted ranks of `changedSlots`. */
   add(proposal: Proposal, changedSlots: readonly number[]): MaybePromise<void>;

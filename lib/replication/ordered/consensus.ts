@@ -34,7 +34,10 @@ import { Proposer } from './proposer.ts';
 import type { CallResult } from './round.ts';
 import { Voters } from './voters.ts';
 
-/** Settled ids wait this long for a message that is sent anyway. */
+/**
+ * Maximum delay before settled proposal IDs are sent, so that they can piggyback on another
+ * message.
+ */
 const settleDelayMs = 20;
 const sweepPeriodMs = 100;
 /** A proposal that is held for this long has probably lost its proposer. */
@@ -55,7 +58,9 @@ export class Consensus {
   readonly acceptor: Acceptor;
   readonly proposer: Proposer;
   readonly voters: Voters;
-  /** For this node's proposals in flight: stores their rows, which need no decoding. */
+  /**
+   * Callbacks that apply this node's in-flight proposals from their staged rows, by proposal ID.
+   */
   readonly ownWrites: Map<number, () => MaybePromise<unknown>> = new Map();
   readonly #deps: ConsensusDeps;
   /** The ids that have yet to be sent to each member. */
@@ -131,7 +136,10 @@ export class Consensus {
 
   readonly #acceptsWrites = (member: number): boolean => this.#deps.ring.acceptsWrites(member);
 
-  /** Call before another node uses the slots, whose election would otherwise find the proposals. */
+  /**
+   * Sends the pending settle notifications, so that the next election need not recover those
+   * proposals.
+   */
   readonly flushSettled = (): void => {
     this.#settleTimer?.cancel();
     this.#settleTimer = undefined;

@@ -32,7 +32,7 @@ export class Failover {
   readonly #minSilenceMs: number;
   readonly #peers = new Map<number, SilenceCore>();
   readonly #avoidedUntilMs = new Map<number, number>();
-  /** What each member has said about each other one. */
+  /** Cached reachability reports, keyed by the reporting member and its target. */
   readonly #witnesses = new Map<string, Witness>();
   readonly #calls = new Map<Deferred<Buffer>, number>();
   #timer: Timer | undefined;
@@ -57,7 +57,7 @@ export class Failover {
     this.#timer = { cancel: noop };
   }
 
-  /** Call for all ordered traffic. */
+  /** Starts or prolongs failure detection. Called for every ordered request and message. */
   watchPeers(): void {
     this.#idleTicks = 0;
     this.#timer ??= this.#deps.system.timers.every(silenceTickMs, () => this.#tick());
@@ -100,7 +100,7 @@ export class Failover {
 
   /** Returns a call that also fails when the member falls silent. */
   untilSilent(member: number, call: Deferred<Buffer>): Deferred<Buffer> {
-    // A member that is silent already was chosen for lack of any other.
+    // A silent member is chosen only as a last resort, so wait for the full timeout.
     if (this.#peers.get(member)?.isSilent) return call;
     const watched = new Deferred<Buffer>();
     const forget = (): void => void this.#calls.delete(watched);
@@ -113,7 +113,9 @@ export class Failover {
     return watched;
   }
 
-  /** Returns the member's last answer, and asks again if that is old. */
+  /**
+   * Returns whether `member` can reach `other`, from a cache that is refreshed in the background.
+   */
   #hears(member: number, other: number): boolean {
     const { ring, settings, system } = this.#deps;
     const name = `${member} ${other}`;

@@ -62,7 +62,7 @@ export interface OrderedMessage {
 
 /** The rank of the last accepted proposal, and the Merkle hash of the slot. */
 export interface SlotReport extends Rank, Hash64 {
-  /** For this long, no request has been retried on the slot. */
+  /** The time since a request was last retried on the slot. */
   readonly quietMs: number;
 }
 

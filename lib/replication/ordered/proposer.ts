@@ -37,15 +37,13 @@ export interface Election {
   readonly votes: ReadonlyMap<number, Vote>;
 }
 
-/** How long an election waits for further votes, if those of its majority are of limited use. */
+/** How long to wait for further votes if a voter's receipt log does not reach back far enough. */
 const extraVotesMs = 100;
-/** An election is abandoned if it keeps finding proposals, because another node is using the slots. */
+/** Maximum prepare rounds per election. A competing proposer could otherwise prolong it forever. */
 const maxPasses = 8;
 const noLookUps = { retriedSlots: [], lookUps: [], lookBackMs: 0 };
 
 export class Proposer {
-  /** Proposals that this node has completed for others, or after a failure of its own. */
-  recoveries = 0;
   readonly #deps: ProposerDeps;
   /** Higher ballots that other owners have reported: per slot, and for all slots. */
   readonly #rivals = new Map<number, number>();
@@ -164,7 +162,10 @@ export class Proposer {
     }
   }
 
-  /** Wins all slots of the open proposals, and proposes them again. That supersedes any others. */
+  /**
+   * Runs an election on all slots of the open proposals, and proposes them again under the new
+   * ballots.
+   */
   async #recover(slots: Set<number>): Promise<void> {
     for (;;) {
       const claim = this.#newClaim([...slots]);
@@ -172,12 +173,14 @@ export class Proposer {
       for (const { proposal } of open) for (const slot of proposal.slots) slots.add(slot);
       if (slots.size > claim.slots.length) continue;
       await this.propose(mergeProposals(this.#deps.system.random.u48(), claim, open), 0, noop);
-      this.recoveries += open.length;
+
       return;
     }
   }
 
-  /** A chosen proposal needs no ballot. */
+  /**
+   * Applies a chosen proposal on a majority. No ballot is needed, because its outcome is decided.
+   */
   #spread(proposal: Proposal): Deferred<void> {
     const request = {
       op: 'learn',
@@ -227,7 +230,7 @@ export class Proposer {
     );
     await round.quorum;
     const first = [...votesIn(round).values()];
-    // Another owner may have what a damaged or restarted voter has forgotten.
+    // Wait for more votes if a voter may have lost records or receipts.
     if (first.some(({ mayHaveLost }) => mayHaveLost)) await round.complete;
     else if (
       lookUps.length > 0 &&

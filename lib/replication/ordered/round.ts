@@ -17,10 +17,10 @@ export class RoundFailure extends Error {
   }
 }
 
-/** Besides a response, a call can end without one, or with an error from the member. */
+/** A response, `silent` if none arrived, or `refused` if the member returned an error. */
 export type CallResult = OrderedResponse | { readonly status: 'silent' | 'refused' };
 
-/** Once a member has been preempted, the others probably are too, so they get little time. */
+/** How long to wait for a quorum after one acceptor has reported a higher ballot. */
 const contestedMs = 30;
 
 export interface RoundOptions {

@@ -17,7 +17,10 @@ export class SilenceCore {
     this.#minTicks = minSilenceMs / silenceTickMs;
   }
 
-  /** A busy peer that has recently left long gaps gets more time. */
+  /**
+   * True once the timeout has passed. The timeout grows with the longest recent gap between
+   * messages.
+   */
   get isSilent(): boolean {
     return this.#ticks >= Math.max(this.#minTicks, 1.5 * this.#longestGap);
   }

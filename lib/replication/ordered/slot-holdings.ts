@@ -11,14 +11,17 @@ export class SlotHoldings {
   readonly #proposer: Pick<Proposer, 'highestBallot'>;
   readonly #ballots = new Float64Array(slotCount);
   readonly #lastRetryAtMs = new Float64Array(slotCount);
-  /** A holding is valid only in the generation in which its election began. */
+  /**
+   * The claimer's generation at each slot's election. A cached ballot is invalid once the
+   * generation changes, because this node may have missed writes.
+   */
   readonly #generations = new Float64Array(slotCount);
 
   constructor(proposer: Pick<Proposer, 'highestBallot'>) {
     this.#proposer = proposer;
   }
 
-  /** Returns 0 unless this node holds the slot, as far as it knows, and has all its data. */
+  /** Returns the cached ballot, or 0 if the slot needs an election. */
   ballotOf(slot: number, generation: number): number {
     const ballot = this.#ballots[slot] ?? 0;
     return this.#generations[slot] === generation && ballot === this.#proposer.highestBallot(slot)

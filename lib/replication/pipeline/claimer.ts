@@ -65,7 +65,9 @@ interface Candidate {
 export class Claimer {
   readonly #deps: ClaimerDeps;
   readonly #onClaimed: (batch: Batch) => void;
-  /** The batches of this tick. Those with the same voters share an election. */
+  /**
+   * Batches that await an election, grouped by owners so that each group needs one prepare round.
+   */
   readonly #candidates = new Map<OwnerSets, Candidate[]>();
 
   constructor(deps: ClaimerDeps, onClaimed: (batch: Batch) => void) {

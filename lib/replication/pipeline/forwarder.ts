@@ -180,7 +180,10 @@ export class Forwarder {
   }
 }
 
-/** Only the first attempt does, because the request itself may be what stalls each executor. */
+/**
+ * True if the request is retried as soon as its executor falls silent. A retry waits longer,
+ * because the request itself may have caused the stall.
+ */
 function failsOverEarly({ isOrdered, retries }: WriteRequest): boolean {
   return isOrdered && !(retries?.lastError instanceof NoResponseError);
 }

@@ -68,7 +68,10 @@ export class LoadedRecords implements RecordSource {
     return true;
   }
 
-  /** True if the key's cached collection reflects the batch's earlier writes only once they are stored. */
+  /**
+   * True if the key cannot be opened until the batch commits, because its cached collection lacks
+   * the batch's earlier writes.
+   */
   awaitsCommit(recordKey: RecordKey): boolean {
     const { ordered } = this.batch;
     if (!ordered?.hasRows || recordKey.isElement) return false;

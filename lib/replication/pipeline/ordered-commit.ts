@@ -61,7 +61,7 @@ export class OrderedCommit implements Commit, RequestWait {
       throw needsDirectCommit;
     if (rows.length > 0) this.#refuseUnlessReachable(request, ordered.claim.slots);
     const mustPropose = needsProposal(executed);
-    // Full disks have no room for proposals, but must still be able to delete.
+    // Direct commit needs no space for a proposal, so deletes still work when most disks are full.
     if (mustPropose && !this.#haveSpace(ordered.claim.slots)) throw needsDirectCommit;
     ordered.mustPropose ||= mustPropose;
     ordered.flushed ??= this.#deps.replica.flushed;

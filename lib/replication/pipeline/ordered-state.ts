@@ -11,7 +11,7 @@ import { topLevelKeyId } from '../../storage/records/record-key.ts';
 import type { StagedRow } from '../../storage/replica/record-store.ts';
 import type { Claim } from '../ordered/acceptor-core.ts';
 
-/** Stands for a collection with changes that its cached copy lacks. */
+/** Marks a collection whose cached copy lacks some uncommitted changes. */
 const notCached = {};
 
 export class OrderedState {

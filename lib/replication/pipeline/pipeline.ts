@@ -131,7 +131,7 @@ export class WritePipeline implements RequestListener {
     return records.batch.deferred === undefined;
   }
 
-  /** For ordered commit, makes sure that no other node can commit on the batch's slots. */
+  /** Acquires ballots for an ordered batch, which fences earlier coordinators of its slots. */
   #claim(batch: Batch): void {
     if (batch.isOrdered) this.#claimer.claim(batch);
     else this.#load(batch);

@@ -501,7 +501,8 @@ export const directives: readonly SupportedDirective[] = [
     default: 'no',
     ...yesNo,
     mutable: true,
-    summary: 'Count only owners toward a quorum; no means sloppy quorums with hinted handoff.',
+    summary:
+      'Keep commands linearizable during failures, and count only owners toward a quorum; no means sloppy quorums with hinted handoff.',
   },
   {
     name: 'quorum-strict-db',

@@ -9,7 +9,7 @@ export interface RequestId {
 export interface RequestIdentity extends RequestId {
   /** The number of earlier attempts that may have been committed. */
   readonly attempt: number;
-  /** No later than the first of those attempts, on this node's monotonic clock. */
+  /** A lower bound on the time of the first attempt, on this node's monotonic clock. */
   readonly sentAtMs: number;
   /** The oldest active layout at that time. Receipts do not move with their partitions. */
   readonly layout: number;

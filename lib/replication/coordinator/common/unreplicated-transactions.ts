@@ -41,12 +41,15 @@ export class UnreplicatedTransactions {
     return this.#byKey.size === 0 ? undefined : this.#byKey.get(recordKey.id);
   }
 
-  /** Returns a wait for a proposal that other owners may have applied already. */
+  /**
+   * Returns a promise that resolves once the proposal blocking reads of the key is applied or
+   * dropped.
+   */
   proposalFor({ slot }: RecordKey): Deferred<void> | undefined {
     return this.#bySlot.size === 0 ? undefined : this.#bySlot.get(slot)?.[0];
   }
 
-  /** Returns what a peer's read of the key must wait for. */
+  /** Returns the pending transaction or proposal that blocks a peer's read of the key. */
   hiding(recordKey: RecordKey): Deferred<void> | undefined {
     return this.pendingFor(recordKey) ?? this.proposalFor(recordKey);
   }

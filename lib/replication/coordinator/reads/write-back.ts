@@ -78,7 +78,7 @@ export function writeBack(
   return written;
 }
 
-/** Returns the `spares` of a read to which these members have responded. */
+/** For a strict read, returns the owners that have not responded. Otherwise returns undefined. */
 export function spareOwners(
   deps: PeerCallDeps,
   { db, slot }: RecordKey,

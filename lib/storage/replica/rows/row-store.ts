@@ -166,7 +166,10 @@ export class RowStore implements RowSink<PendingWrite> {
     return row ?? (this.#mayBeStored(recordKey) ? undefined : emptyBytes);
   }
 
-  /** Testing an element's key too makes false positives rare when collections are created in bulk. */
+  /**
+   * Checks the Bloom filter for both an element and its collection, which reduces false positives
+   * in bulk loads.
+   */
   #mayBeStored(recordKey: RecordKey): boolean {
     if (recordKey.isNew || !this.#filter.mayHold(recordKey)) return false;
     return !recordKey.isElement || this.#filter.mayHoldElements(recordKey);
