@@ -430,6 +430,19 @@ export function transportContract(name: string, make: () => Promise<TransportHar
       }
     });
 
+    it('postpones the timeout of a call to a peer that has announced long work', async () => {
+      const [a, b] = await pair();
+      const { clock, timers } = a.machine.system;
+      b.transport.handle(2, () =>
+        sleepFor(b.machine.system.timers, 60).then(() => Buffer.from('late')),
+      );
+      b.transport.announceBusy(20_000);
+      while (!a.transport.busy.isBusy(b.peerId, clock.monotonicMs()))
+        await harness.run(sleepFor(timers, 1));
+      const reply = a.transport.call(b.peerId, 2, emptyBytes, 1).then(String);
+      expect(await harness.run(reply)).to.equal('late');
+    });
+
     it('fails all in-flight requests in order when the peer stops', async () => {
       const [a, b] = await pair();
       const handled = new Deferred<void>();

@@ -159,6 +159,14 @@ export class ChaosTransport implements Transport {
     this.#inner.sendHeartbeat();
   }
 
+  get busy(): Transport['busy'] {
+    return this.#inner.busy;
+  }
+
+  announceBusy(busyMs: number): void {
+    this.#inner.announceBusy(busyMs);
+  }
+
   receiveCount(peer: PeerId): number {
     return this.#inner.receiveCount(peer);
   }

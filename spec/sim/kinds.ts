@@ -15,6 +15,7 @@ import {
   linearScenarioOf,
   linearScenarios,
 } from './linear-plan.ts';
+import { simulateLongWork } from './long-work.ts';
 import { simulateMultiKey } from './multi-key.ts';
 import { simulateOverwrites } from './overwrites.ts';
 import { createPlan } from './plan.ts';
@@ -45,6 +46,7 @@ const workloads = {
   fencing: (seed: number) => simulateLinear(createFencingPlan(seed)),
   imports: simulateImports,
   'late-proposals': (seed: number) => simulateLinear(createLateProposalPlan(seed)),
+  'long-work': simulateLongWork,
   'multi-key': simulateMultiKey,
   overwrites: simulateOverwrites,
   queues: simulateQueues,

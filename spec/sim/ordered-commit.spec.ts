@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { transactionKinds } from '../../lib/replication/transactions/peer-kinds.ts';
 import { simulateSeed } from './kinds.ts';
 import { SimRing } from './sim-ring.ts';
 
@@ -7,6 +8,7 @@ describe('ordered commit', () => {
     ['consensus', 100, 'gives each version of a slot one author'],
     ['fencing', 12, 'is linearizable under overlapping faults'],
     ['late-proposals', 6, 'keeps an expired key expired'],
+    ['long-work', 8, 'waits for a node that has announced long work'],
     ['failovers', 12, 'hides one fault from the clients of other nodes'],
   ] as const) {
     it(title, async () => {
@@ -39,6 +41,38 @@ describe('ordered commit', () => {
       expect(await total('incomplete_loads')).to.equal(0);
     });
   }
+
+  it('serializes strict and default writers of one key in a healthy ring', async () => {
+    const { ring } = await startRing(5, 'no');
+    const write = async (node: number, strict: string) => {
+      const connection = ring.connect(node);
+      await connection.send('DYN.POLICY', 'quorum-strict', strict);
+      const numbers: unknown[] = [];
+      for (let count = 0; count < 20; count += 1)
+        numbers.push(
+          ...(await Promise.all([
+            connection.send('INCR', '{k}n'),
+            connection.send('RPUSH', '{k}list', 'x'),
+          ])),
+        );
+      return numbers;
+    };
+    const writers = ring.present.flatMap((node) => [write(node, 'yes'), write(node, 'no')]);
+    const numbers = (await ring.time.run(Promise.all(writers))).flat();
+    expect(numbers).to.have.members(Array.from({ length: 400 }, (_, at) => 1 + (at >> 1)));
+  });
+
+  it('refuses a whole MSET instead of writing the keys one by one', async () => {
+    const { ring } = await startRing();
+    await ring.run(0, 'CONFIG', 'SET', 'request-timeout-ms', '500');
+    ring.droppedKinds.add(transactionKinds.acquireLease);
+    const keys = Array.from({ length: 20 }, (_, at) => `k${at}`);
+    expect(await ring.run(0, 'MSET', ...keys.flatMap((key) => [key, 'v']))).to.match(
+      /^-UNAVAILABLE/,
+    );
+    ring.droppedKinds.clear();
+    expect(await ring.run(1, 'EXISTS', ...keys)).to.equal(0);
+  });
 
   it('keeps the order of a pipeline whose coordinator hangs', async () => {
     const { ring } = await startRing();

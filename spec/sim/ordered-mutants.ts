@@ -148,4 +148,66 @@ export const orderedMutants: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'ordered-shows-part',
+    why: 'a read sees one key of a proposal that a majority has not applied',
+    runs: 5000,
+    only: 'fencing',
+    edits: [
+      {
+        file: 'lib/replication/ordered/acceptor.ts',
+        find: 'proposal.hiddenSlots.length > 0',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'ordered-one-layout',
+    why: 'during a layout change, only the old owners vote',
+    runs: 5000,
+    only: 'fencing',
+    edits: [
+      {
+        file: 'lib/replication/ordered/voters.ts',
+        find: 'this.#intern(ring.ownerSets(slot))',
+        replace: 'this.#intern(ring.ownerSets(slot).slice(0, 1))',
+      },
+    ],
+  },
+  {
+    name: 'busy-peer-marked-down',
+    why: 'a peer that has announced long work is marked down',
+    only: 'long-work',
+    edits: [
+      {
+        file: 'lib/cluster/membership/peer-health-core.ts',
+        find: 'isBusy || received',
+        replace: 'received',
+      },
+    ],
+  },
+  {
+    name: 'busy-deadlines-kept',
+    why: 'requests time out behind announced work',
+    only: 'long-work',
+    edits: [
+      {
+        file: 'lib/cluster/transport/busy-periods.ts',
+        find: '? nowMs - maxBusyMs : nowMs',
+        replace: '? nowMs : nowMs',
+      },
+    ],
+  },
+  {
+    name: 'busy-taken-for-stall',
+    why: 'a node steps down after its own announced work',
+    only: 'long-work',
+    edits: [
+      {
+        file: 'lib/cluster/transport/busy-periods.ts',
+        find: 'fromMs >= this.#ownUntilMs',
+        replace: 'true',
+      },
+    ],
+  },
 ];

@@ -83,6 +83,9 @@ export class SimMachine {
   #clients = new ClientRegistry();
   readonly #messages = new WeakMap<Session, unknown[]>();
 
+  /** The transport of the latest process, unless that runs an earlier release. */
+  transport: Transport | undefined;
+
   constructor(time: VirtualTime, options: MachineOptions) {
     this.#time = time;
     this.#options = options;
@@ -136,9 +139,10 @@ export class SimMachine {
     for (const [name, value] of Object.entries(given))
       config.applyDirective(name, value.split(' '));
     this.pubsub = new PubSub();
+    this.transport = transport(system, config.text('cluster-name'));
     return createNode(config, {
       ...deps,
-      transport: transport(system, config.text('cluster-name')),
+      transport: this.transport,
       ...createProcessDeps(this.#clients),
       pubsub: this.pubsub,
       connectToSource: source && (() => source.connect(system.timers)),

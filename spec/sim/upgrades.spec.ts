@@ -228,10 +228,17 @@ describe('a mixed-version ring', () => {
 
   const { UPGRADES: runs = '1' } = process.env;
   for (let seed = 1; seed <= Number(runs); seed += 1) {
-    for (const nodes of [3, 5]) {
-      it(`upgrades ${nodes} nodes without errors or lost writes (seed ${seed})`, async () => {
+    for (const [nodes, strict] of [
+      [3, 'no'],
+      [5, 'no'],
+      [3, 'yes'],
+      [5, 'yes'],
+    ] as const) {
+      it(`upgrades ${nodes} nodes without errors or lost writes (strict: ${strict}, seed ${seed})`, async () => {
         let upgraded = 0;
-        const ring = await startRing(seed, nodes, (node) => node < upgraded);
+        const ring = await startRing(seed, nodes, (node) => node < upgraded, {
+          'quorum-strict': strict,
+        });
         const load = startLoad(ring);
         for (const node of ring.present) {
           await ring.time.run(load.stop(node));

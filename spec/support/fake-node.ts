@@ -279,6 +279,7 @@ export class FakeNode {
       },
       health: {
         heartbeat: () => {},
+        announceWork: noop,
         refusal: () => this.refusal,
         diskFullError: () => undefined,
         outage: () => this.outage,

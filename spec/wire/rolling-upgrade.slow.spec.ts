@@ -81,14 +81,21 @@ describe(`a rolling upgrade under load from ${protocol1Release} through 0.2.0 to
     await ring?.remove();
   });
 
-  for (const nodes of [3, 5]) {
-    it(`loses no write and returns no error on ${nodes} nodes`, async function () {
+  for (const [nodes, strict] of [
+    [3, 'yes'],
+    [5, 'no'],
+  ] as const) {
+    it(`loses no write and returns no error on ${nodes} nodes (quorum-strict ${strict})`, async function () {
       const source = buildRelease(protocol1Release);
       const bridge = buildRelease(previousRelease);
       if (source === undefined || bridge === undefined) this.skip();
       programs = new Array(nodes).fill(source);
       const program = (index: number) => programs[index];
-      ring = await RingProcess.start({ nodes, directives: patient, program });
+      ring = await RingProcess.start({
+        nodes,
+        directives: [...patient, '--quorum-strict', strict],
+        program,
+      });
       await ring.waitUntilStable();
       load = new UpgradeLoad(connect, (limit) => randomInt(limit));
       for (const index of ring.nodes.keys()) load.start(index);

@@ -37,6 +37,12 @@ export class CoordinatorFitness {
     return this.#checksLeft === 0;
   }
 
+  /** The time spent computing since the last `check`. A process pause does not count. */
+  get workedSinceCheckMs(): number {
+    const { clock } = this.#deps.system;
+    return this.#starvation.workedMs(clock.monotonicMs(), clock.cpuMs());
+  }
+
   /**
    * Call before the first acquisition. Returns true if other members should keep coordinating until
    * this node is fit. A process that is busy starting often appears remote, and would otherwise
@@ -97,6 +103,10 @@ class StarvationDetector {
 
   get isStarved(): boolean {
     return this.#isStarved;
+  }
+
+  workedMs(nowMs: number, cpuMs: number): number {
+    return Math.min(nowMs - this.#checkedAtMs, cpuMs - this.#cpuMs);
   }
 
   /** Takes a sample. Call it at intervals much shorter than a stall. */

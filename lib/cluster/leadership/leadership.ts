@@ -31,6 +31,7 @@ import { NotCoordinator } from '../../base/errors.ts';
 import { Deferred, type MaybePromise, noop } from '../../base/maybe-promise.ts';
 import { sleepFor, type Timer, waitAtMost } from '../../base/runtime/interfaces.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
+import { maxBusyMs, minBusyMs } from '../transport/busy-periods.ts';
 import type { PeerId } from '../transport/transport.ts';
 import { CoordinatorFitness, type CoordinatorFitnessDeps } from './fitness.ts';
 import type { InFlight } from './in-flight.ts';
@@ -226,6 +227,9 @@ export class Leadership {
     if (nowMs - this.#heartbeatAtMs < heartbeatIntervalMs) return;
     this.#heartbeatAtMs = nowMs;
     this.#checkHealth();
+    // Garbage collection and the later steps of long work can take as long as the work so far.
+    const workedMs = this.#fitness.workedSinceCheckMs;
+    if (workedMs >= minBusyMs) transport.announceBusy(Math.min(workedMs, maxBusyMs));
     transport.sendHeartbeat();
     for (const listener of this.#heartbeatListeners) listener();
   }
@@ -344,9 +348,9 @@ export class Leadership {
    * that a pause is detected before any write executes.
    */
   #checkHealth(): void {
-    const { silenceMs, system } = this.#deps;
+    const { silenceMs, system, transport } = this.#deps;
     const nowMs = system.clock.monotonicMs();
-    const stalled = nowMs - this.#ranAtMs > stallFraction * silenceMs;
+    const stalled = transport.busy.unannouncedMs(this.#ranAtMs, nowMs) > stallFraction * silenceMs;
     this.#ranAtMs = nowMs;
     if (stalled) {
       this.#resumedAtMs = nowMs;

@@ -16,7 +16,7 @@ import { slotCount } from '../../model/ring/slots.ts';
 const pollMs = 10;
 
 export interface RerouteQueueDeps {
-  readonly system: Pick<System, 'clock' | 'timers'>;
+  readonly system: Pick<System, 'timers'>;
   /** Returns the slot's coordinator, or undefined if no owner is coordinating. */
   coordinatorOf(slot: number, isOrdered?: boolean): number | undefined;
   /** The layout version used for routing. Coordinators reject older versions. */
@@ -27,8 +27,8 @@ export interface RerouteQueueDeps {
   isChanging(): boolean;
   /** True while this node steps down after a process pause. Peers may reject its requests until then. */
   isResuming(): boolean;
-  /** The value of `request-timeout-ms`. */
-  timeoutMs(): number;
+  /** Requests that started before this monotonic time have timed out. */
+  cutoffMs(): number;
 }
 
 /** The part of a request that determines its order. It stays the same across retries. */
@@ -118,7 +118,7 @@ export class RerouteQueue {
   }
 
   #poll(): void {
-    const cutoffMs = this.#deps.system.clock.monotonicMs() - this.#deps.timeoutMs();
+    const cutoffMs = this.#deps.cutoffMs();
     const all = this.#waiting.sort((a, b) => a.ticket.sequence - b.ticket.sequence);
     this.#waiting = [];
     this.#earliest.clear();

@@ -7,16 +7,23 @@
  *   suspect  any traffic                                        -> up
  *   any      silent for `silenceMs`, or cannot reconnect        -> down
  *   down     a ping is answered                                 -> up
+ *
+ * Independently of these states, a peer is `silent` after an unusually long gap in its traffic.
  */
 import type { PeerStatus } from '../gossip/member.ts';
 
-export const healthTickMs = 50;
+export const healthTickMs = 25;
+/** Halves the remembered gap in about five seconds. */
+const gapDecayPerTick = 0.9965;
 
 export class PeerHealthCore {
   readonly #downTicks: number;
   #status: PeerStatus = 'down';
   #received = 0;
   #silentTicks = 0;
+  /** Like `#silentTicks`, but also counts while no ping is outstanding. */
+  #gapTicks = 0;
+  #longestGapTicks = 0;
 
   constructor(silenceMs: number) {
     this.#downTicks = Math.ceil(silenceMs / healthTickMs);
@@ -27,11 +34,24 @@ export class PeerHealthCore {
   }
 
   /**
-   * `received` is a counter that increases with any traffic from the peer. `isPingPending` is true
-   * if a ping has been outstanding since the last tick.
+   * True after a quarter of `silenceMs` without traffic, or 1.5 times the longest recent gap if that
+   * is more. This is a fast guess for callers that can afford to be wrong.
    */
-  tick(received: number, isPingPending: boolean): void {
-    if (received !== this.#received) {
+  get isSilent(): boolean {
+    return this.#gapTicks >= Math.max(this.#downTicks / 4, 1.5 * this.#longestGapTicks);
+  }
+
+  /**
+   * `received` is a counter that increases with any traffic from the peer. `isPingPending` is true
+   * if a ping has been outstanding since the last tick. A peer that `isBusy` has announced its silence.
+   */
+  tick(received: number, isPingPending: boolean, isBusy = false): void {
+    const isHeard = isBusy || received !== this.#received;
+    const gapTicks = isHeard ? this.#gapTicks : 0;
+    this.#longestGapTicks = Math.max(this.#longestGapTicks * gapDecayPerTick, gapTicks);
+    // An outage does not count as a gap.
+    this.#gapTicks = isHeard || this.#status === 'down' ? 0 : this.#gapTicks + 1;
+    if (isHeard) {
       this.#received = received;
       this.#silentTicks = 0;
       if (this.#status === 'suspect') this.#status = 'up';

@@ -59,6 +59,7 @@ export class PeerHealth {
   readonly #byId = new Map<PeerId, Peer>();
   readonly #upListeners: ((member: number) => void)[] = [];
   readonly #downListeners: ((member: number, id: PeerId) => void)[] = [];
+  readonly #silentListeners: ((member: number) => void)[] = [];
   #timer: Timer | undefined;
   #tickedAtMs = Number.NEGATIVE_INFINITY;
 
@@ -145,6 +146,15 @@ export class PeerHealth {
     return this.#peers[member]?.core.status ?? 'down';
   }
 
+  /** See `PeerHealthCore.isSilent`. */
+  isSilent(member: number): boolean {
+    return this.#peers[member]?.core.isSilent === true;
+  }
+
+  onSilent(listener: (member: number) => void): void {
+    this.#silentListeners.push(listener);
+  }
+
   /** True if this node and the peer both see each other as up. */
   isMutual(member: number): boolean {
     return this.status(member) !== 'down' && this.#peers[member]?.hasPinged === true;
@@ -190,7 +200,11 @@ export class PeerHealth {
     this.#tickedAtMs = nowMs;
     for (const peer of this.#byId.values()) {
       const received = this.#transport.receiveCount(peer.id);
-      this.#transition(peer, () => peer.core.tick(received, peer.isPingPending));
+      const isBusy = this.#transport.busy.isBusy(peer.id, nowMs);
+      const wasSilent = peer.core.isSilent;
+      this.#transition(peer, () => peer.core.tick(received, peer.isPingPending, isBusy));
+      if (!wasSilent && peer.core.isSilent)
+        for (const listener of this.#silentListeners) listener(peer.member);
       if (nowMs - peer.pingedAtMs >= pingPeriodMs) this.#ping(peer);
     }
   }

@@ -4,7 +4,7 @@
  *   vitals = u8 format 1 | u8 flags | version, notReadyReason, storageState (varint length, UTF-8)
  *            | u48 storageBytes | u48 records
  *            | varints ringVersion, unreachableMembers, hints, pendingPartitions
- *            | optional: u48 elections | u48 incompleteLoads
+ *            | optional: u48 elections | u48 incompleteLoads | varint term
  *   flags  = 1 isChanging | 2 hasLayoutConflict | 4 isDiskFull | 8 servesReplicas
  *
  * Readers ignore other flags and trailing bytes, so that later versions can add fields.
@@ -36,6 +36,7 @@ export function encodeVitals(vitals: NodeVitals): Buffer {
     .varint(vitals.pendingPartitions)
     .u48(vitals.elections)
     .u48(vitals.incompleteLoads)
+    .varint(vitals.term)
     .finish();
 }
 
@@ -58,6 +59,7 @@ export function decodeVitals(bytes: Buffer): NodeVitals {
     pendingPartitions: reader.varint(),
     elections: reader.isAtEnd ? 0 : reader.u48(),
     incompleteLoads: reader.isAtEnd ? 0 : reader.u48(),
+    term: reader.isAtEnd ? 0 : reader.varint(),
     isChanging: (flags & 1) !== 0,
     hasLayoutConflict: (flags & 2) !== 0,
     isDiskFull: (flags & 4) !== 0,

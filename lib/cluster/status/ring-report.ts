@@ -15,7 +15,8 @@ export interface NodeVitals {
   readonly storageBytes: number;
   readonly records: number;
   readonly hints: number;
-  /** As `slot_elections` and `incomplete_loads` in INFO. */
+  /** As `leadership_term`, `slot_elections` and `incomplete_loads` in INFO. */
+  readonly term: number;
   readonly elections: number;
   readonly incompleteLoads: number;
   /** Partitions that the node has yet to receive. */

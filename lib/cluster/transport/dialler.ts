@@ -13,19 +13,13 @@
  *   4. The dialler closes the old link and resumes on the new one, whereupon the acceptor does too.
  */
 
-import { emptyBytes } from '../../base/bytes.ts';
+import { emptyBytes, readU32 } from '../../base/bytes.ts';
 import { Deferred } from '../../base/maybe-promise.ts';
 import type { Timer } from '../../base/runtime/interfaces.ts';
-import {
-  maxBackoffMs,
-  maxPendingCalls,
-  maxUnsentBytes,
-  minBackoffMs,
-  pingAfterMs,
-  redialMs,
-} from './limits.ts';
+import { maxBackoffMs, maxPendingCalls, minBackoffMs, pingAfterMs, redialMs } from './limits.ts';
 import {
   frameHeaderBytes,
+  heartbeatId,
   type PeerMessage,
   pingKind,
   renewalKinds,
@@ -171,7 +165,7 @@ export class Dialler implements LinkOwner {
     if (link === undefined || this.#state !== 'ready') {
       return this.#unsent?.add(kind, body, deadlineAtMs, onPart) ?? failedPeerCall('unreachable');
     }
-    if (this.#calls.count >= maxPendingCalls || link.unsentBytes >= maxUnsentBytes) {
+    if (this.#calls.count >= maxPendingCalls || link.isBacklogged) {
       return failedPeerCall('overloaded');
     }
     if (body.length + frameHeaderBytes > this.#deps.context.maxFrameBytes) {
@@ -227,12 +221,18 @@ export class Dialler implements LinkOwner {
     const link = this.#link;
     if (link === undefined) return;
     link.token = token;
-    if (kind === replyKinds.ok) this.#calls.resolve(requestId, body);
+    if (kind === replyKinds.ok && requestId === heartbeatId) this.#onHeartbeat(body);
+    else if (kind === replyKinds.ok) this.#calls.resolve(requestId, body);
     else if (kind === replyKinds.part) this.#calls.deliverPart(requestId, body);
     else if (kind === replyKinds.refused) this.#calls.reject(requestId, body.toString());
     else if (kind === renewalKinds.request) this.renew();
     else if (kind === renewalKinds.switch) link.finishTakeover();
     else link.abort(`frame type ${kind} is not a reply`);
+  }
+
+  #onHeartbeat(body: Buffer): void {
+    const { busy, system } = this.#deps.context;
+    if (body.length >= 4) busy.addPeer(this.#peerId, system.clock.monotonicMs(), readU32(body, 0));
   }
 
   onClosed(reason: string): void {
@@ -306,6 +306,7 @@ export class Dialler implements LinkOwner {
   }
 
   #onLinkLost(): void {
+    this.#deps.context.busy.removePeer(this.#peerId);
     this.#deps.onLost(this);
     this.#calls.failAll();
   }

@@ -6,14 +6,10 @@
 
 import { emptyBytes } from '../../base/bytes.ts';
 import { runWithCallbacks } from '../../base/maybe-promise.ts';
-import {
-  maxConcurrentRequests,
-  maxRequestAgeMs,
-  maxUnsentBytes,
-  minTrafficGapMs,
-} from './limits.ts';
+import { maxConcurrentRequests, maxRequestAgeMs, minTrafficGapMs } from './limits.ts';
 import {
   frameHeaderBytes,
+  heartbeatId,
   maxRequestKind,
   type PeerMessage,
   pingKind,
@@ -31,9 +27,6 @@ export interface InboundLinkDeps {
   onReady(inbound: InboundLink): void;
   onClosed(inbound: InboundLink): void;
 }
-
-/** Request ID of heartbeat frames, which reply to no request. */
-const heartbeatId = 0;
 
 export class InboundLink implements LinkOwner {
   readonly dialled = undefined;
@@ -88,9 +81,9 @@ export class InboundLink implements LinkOwner {
     this.#sentSinceKeepalive = false;
   }
 
-  sendHeartbeat(): void {
+  sendHeartbeat(body: Buffer): void {
     this.#sentSinceKeepalive = true;
-    this.#link?.sendNow(replyKinds.ok, heartbeatId, Math.floor(this.#nowMs()));
+    this.#link?.sendNow(replyKinds.ok, heartbeatId, Math.floor(this.#nowMs()), body);
   }
 
   /** Asks the peer to replace the link; see `dialler.ts`. */
@@ -120,8 +113,10 @@ export class InboundLink implements LinkOwner {
     this.#link?.finishTakeover();
     this.#receivedSinceKeepalive = true;
     const nowMs = this.#nowMs();
-    const ms = nowMs - this.#receivedAtMs;
-    if (ms > minTrafficGapMs) this.#lastGap = { ms, endedAtMs: nowMs };
+    if (nowMs - this.#receivedAtMs > minTrafficGapMs) {
+      const ms = this.#deps.context.busy.unannouncedGapMs(this.peerId, this.#receivedAtMs, nowMs);
+      this.#lastGap = { ms, endedAtMs: nowMs };
+    }
     this.#receivedAtMs = nowMs;
   }
 
@@ -166,8 +161,7 @@ export class InboundLink implements LinkOwner {
   }
 
   #isBusy(): boolean {
-    const unsentBytes = this.#link?.unsentBytes ?? 0;
-    return this.#inFlightCount >= maxConcurrentRequests || unsentBytes >= maxUnsentBytes;
+    return this.#inFlightCount >= maxConcurrentRequests || this.#link?.isBacklogged === true;
   }
 
   #ok(requestId: number, body: Buffer, kind: number = replyKinds.ok): void {

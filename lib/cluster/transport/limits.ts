@@ -37,7 +37,7 @@ export const maxRequestAgeMs = 60_000;
  */
 export const maxMessageEffectMs: number = maxRequestAgeMs + 30_000;
 
-/** Maximum size of a link's send buffer. Further calls fail with `overloaded`. */
+/** Maximum size of a link's send buffer, beyond its largest message. Further calls are `overloaded`. */
 export const maxUnsentBytes = 64 * 1024 * 1024;
 export const maxPendingCalls = 20_000;
 /** Maximum number of requests being handled per link. Further ones are rejected with BUSY. */

@@ -39,6 +39,12 @@ export const replyKinds = {
   part: 204,
 } as const;
 
+/**
+ * Request ID of heartbeats, which reply to no request. The body is empty, or holds the length of an
+ * announced busy period as a u32 in milliseconds.
+ */
+export const heartbeatId = 0;
+
 /** A transport-level keepalive request. */
 export const pingKind = 203;
 

@@ -11,6 +11,7 @@
 import { emptyBytes } from '../../base/bytes.ts';
 import { noop } from '../../base/maybe-promise.ts';
 import type { System, Timer } from '../../base/runtime/interfaces.ts';
+import type { BusyPeriods } from './busy-periods.ts';
 import {
   type Handshake,
   type HandshakeParty,
@@ -21,6 +22,7 @@ import {
   connectTimeoutMs,
   handshakeTimeoutMs,
   keepaliveIntervalMs,
+  maxUnsentBytes,
   refusalLingerMs,
   renewalTimeoutMs,
 } from './limits.ts';
@@ -67,6 +69,9 @@ export interface LinkContext {
   /** Replaced by a new object whenever a secret or certificate changes. */
   security: PeerSecurity;
   readonly sent: SentCounts;
+  readonly busy: BusyPeriods;
+  /** Called before a received message of this size is handled. */
+  expectMessage(bytes: number): void;
   readonly onOutdated: OutdatedPeerListener;
   /** Schedules the link's `flush` for the end of this tick. */
   scheduleFlush(link: PeerLink): void;
@@ -94,6 +99,7 @@ export class PeerLink implements SocketEvents {
   #keepaliveAtMs = 0;
   #silentMs = 0;
   #staleMs = 0;
+  #largestUnsentBytes = 0;
   /** The link that this one is replacing. Output is held back until it has drained. */
   #predecessor: PeerLink | undefined;
 
@@ -152,33 +158,44 @@ export class PeerLink implements SocketEvents {
     this.#deadline = this.#context.system.timers.after(ms, () => this.#onTimeout());
   }
 
-  /** Number of bytes buffered but not yet handed to the network. */
-  get unsentBytes(): number {
+  /**
+   * True if too much output is waiting for the network. One large message does not count, so that
+   * other requests can queue behind it.
+   */
+  get isBacklogged(): boolean {
+    return this.#unsentBytes() - this.#largestUnsentBytes >= maxUnsentBytes;
+  }
+
+  #unsentBytes(): number {
     return this.#writer.bytes + (this.#socket?.unsentBytes ?? 0);
   }
 
-  /** Time since anything was received, excluding local process pauses. */
+  /** Time since anything was received, excluding local process pauses and announced work. */
   get silentMs(): number {
     return this.#predecessor?.silentMs ?? this.#silentMs;
   }
 
   send(kind: number, requestId: number, token: number, body: Buffer): void {
     if (this.#state !== 'ready') return;
-    if (this.#writer.bytes === 0) this.#context.scheduleFlush(this);
+    if (this.#writer.bytes === 0) {
+      this.#context.scheduleFlush(this);
+      this.#largestUnsentBytes = Math.min(this.#largestUnsentBytes, this.#unsentBytes());
+    }
+    this.#largestUnsentBytes = Math.max(this.#largestUnsentBytes, body.length);
     const { sent } = this.#context;
     sent.messages += 1;
     if (!this.#writer.isFrameOpen) sent.frames += 1;
     this.#writer.write(kind, requestId, token, body);
   }
 
-  /** Sends an empty message at once, even during a takeover. */
-  sendNow(kind: number, requestId: number, token: number): void {
+  /** Sends a message at once, even during a takeover. */
+  sendNow(kind: number, requestId: number, token: number, body: Buffer): void {
     if (this.#predecessor === undefined) {
-      this.send(kind, requestId, token, emptyBytes);
+      this.send(kind, requestId, token, body);
       this.flush();
     } else {
       const writer = new FrameWriter();
-      writer.write(kind, requestId, token, emptyBytes);
+      writer.write(kind, requestId, token, body);
       this.#socket?.write(writer.take());
     }
   }
@@ -191,7 +208,7 @@ export class PeerLink implements SocketEvents {
   /** Updates the idle time, and ends a link that stays stale. Called every `keepaliveIntervalMs`. */
   keepalive(nowMs: number): void {
     const elapsedMs = Math.min(nowMs - this.#keepaliveAtMs, 2 * keepaliveIntervalMs);
-    this.#silentMs += elapsedMs;
+    this.#silentMs = this.#context.busy.isBusy(this.peerId, nowMs) ? 0 : this.#silentMs + elapsedMs;
     this.#keepaliveAtMs = nowMs;
     this.#predecessor?.keepalive(nowMs);
     if (this.isStale) this.#staleMs += elapsedMs;
@@ -279,6 +296,7 @@ export class PeerLink implements SocketEvents {
     const reader = this.#reader;
     reader.push(bytes);
     for (let message = reader.next(); message !== undefined; message = reader.next()) {
+      this.#context.expectMessage(message.body.length);
       this.#owner.onMessage(message);
       if (this.#state !== 'ready') return;
     }

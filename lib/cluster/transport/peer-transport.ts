@@ -9,9 +9,11 @@
  */
 
 import { assert } from '../../base/assert.ts';
+import { emptyBytes, writeU32 } from '../../base/bytes.ts';
 import { Deferred, type MaybePromise } from '../../base/maybe-promise.ts';
 import type { System, Timer } from '../../base/runtime/interfaces.ts';
 import { listenOnAll } from '../../base/runtime/listening.ts';
+import { BusyPeriods, estimateWorkMs, postponedPollMs } from './busy-periods.ts';
 import { Dialler, type DiallerDeps, failedPeerCall, formatPeerAddress } from './dialler.ts';
 import {
   AcceptorHandshake,
@@ -65,6 +67,7 @@ interface Peer {
 
 export class PeerTransport implements Transport {
   readonly sent: SentCounts = { frames: 0, messages: 0 };
+  readonly busy: BusyPeriods = new BusyPeriods();
   readonly #sockets: Sockets;
   readonly #system: System;
   readonly #options: PeerTransportOptions;
@@ -108,6 +111,8 @@ export class PeerTransport implements Transport {
       silenceMs: Math.max(minLinkTimeoutMs, options.silenceMs ?? 0),
       security: options,
       sent: this.sent,
+      busy: this.busy,
+      expectMessage: (bytes) => this.announceBusy(estimateWorkMs(0, bytes)),
       onOutdated: (peer, dialled) => {
         for (const listener of this.#outdatedListeners) listener(peer, dialled);
       },
@@ -278,7 +283,14 @@ export class PeerTransport implements Transport {
   }
 
   sendHeartbeat(): void {
-    for (const inbound of this.#inbound) inbound.sendHeartbeat();
+    for (const inbound of this.#inbound) inbound.sendHeartbeat(emptyBytes);
+  }
+
+  announceBusy(busyMs: number): void {
+    if (busyMs === 0 || !this.busy.addOwn(this.#system.clock.monotonicMs(), busyMs)) return;
+    const body = Buffer.alloc(4);
+    writeU32(body, Math.ceil(busyMs), 0);
+    for (const inbound of this.#inbound) inbound.sendHeartbeat(body);
   }
 
   receiveCount(peer: PeerId): number {
@@ -395,11 +407,12 @@ export class PeerTransport implements Transport {
   }
 
   #expire(nowMs: number): number {
+    const cutoffMs = this.busy.cutoffMs(nowMs);
     let earliestAtMs = Number.POSITIVE_INFINITY;
     for (const dialler of this.#diallers.values()) {
-      earliestAtMs = Math.min(earliestAtMs, dialler.expire(nowMs));
+      earliestAtMs = Math.min(earliestAtMs, dialler.expire(cutoffMs));
     }
-    return earliestAtMs;
+    return cutoffMs < nowMs ? Math.max(earliestAtMs, nowMs + postponedPollMs) : earliestAtMs;
   }
 
   #keepalive(): void {

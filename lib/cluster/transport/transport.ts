@@ -25,6 +25,7 @@ import {
   type StoreErrorCode,
 } from '../../base/errors.ts';
 import type { Deferred, MaybePromise } from '../../base/maybe-promise.ts';
+import type { BusyPeriods } from './busy-periods.ts';
 
 export type PeerId = string;
 
@@ -148,6 +149,7 @@ export interface LinkCounts {
 export interface Transport {
   linkCounts(): LinkCounts;
   readonly sent: Readonly<SentCounts>;
+  readonly busy: BusyPeriods;
   /** The listening port, or 0 before `start`. */
   readonly port: number;
   /** Starts listening under the given 20-byte node ID. Register all handlers first. */
@@ -200,6 +202,8 @@ export interface Transport {
   inboundClosed(peer: PeerId): Deferred<void>;
   /** Sends a heartbeat to all peers immediately, for use during a long tick. */
   sendHeartbeat(): void;
+  /** Tells all peers immediately that this node may be silent for `busyMs`. Does nothing for 0. */
+  announceBusy(busyMs: number): void;
   /** Returns a counter that increases whenever data arrives on the outbound link to the peer. */
   receiveCount(peer: PeerId): number;
 

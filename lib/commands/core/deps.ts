@@ -165,6 +165,8 @@ export interface HealthDeps {
    * from this node.
    */
   readonly heartbeat: () => void;
+  /** Call this before work on many commands or bytes, so that other members wait for it. */
+  announceWork(items: number, bytes: number): void;
   /**
    * True if the process has stalled since the monotonic time `sinceMs`. Requests that waited
    * through a stall must not write, because their clients may have retried on another node.

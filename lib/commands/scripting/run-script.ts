@@ -167,27 +167,23 @@ class ScriptExecution implements ScriptRun {
       if (error !== notLoaded || txn.isSpeculative) throw error;
       const waits = txn.memoize('waits', () => new ScriptWaits(this.#startedAtMs));
       waits.add(args);
-      if (waits.isLikelyInfinite)
-        this.#enforceTimeLimit(thresholdMs(this.#call.deps), waits.sinceMs);
+      if (waits.isLikelyInfinite) this.#enforceTimeLimit(waits.sinceMs);
       throw error;
     }
   }
 
-  /**
-   * Checks the limits after slow commands, which count as one script step however long they take.
-   * The full busy-reply-threshold applies to them even in a ring.
-   */
+  /** Checks the limits after slow commands, which count as one script step however long they take. */
   #checkLimitsAfterCommand(): void {
-    const { deps, session } = this.#call;
+    const { session } = this.#call;
     const txn = currentTransaction(this.#call);
     txn.heartbeat(Number.POSITIVE_INFINITY);
     this.#nextCheckAtMs = session.lastClockMs + checkIntervalMs;
     const elapsedMs = session.lastClockMs - this.#startedAtMs;
     if (!txn.isSpeculative) this.#nonSpeculativeMs = elapsedMs;
     // A speculative run only discovers which keys to load, so it gets a smaller time budget.
-    else if (elapsedMs > Math.max(ringTimeLimitMs, 2 * this.#nonSpeculativeMs)) throw notLoaded;
+    else if (elapsedMs > Math.max(speculativeRunMs, 2 * this.#nonSpeculativeMs)) throw notLoaded;
     if (this.#memoryWatch().isOverLimitNow()) throw new RedisError(memoryLimitError, 'aborted');
-    this.#enforceTimeLimit(thresholdMs(deps));
+    this.#enforceTimeLimit();
   }
 
   #countError(refusal: ErrorReply): ErrorReply {
@@ -232,14 +228,14 @@ class ScriptExecution implements ScriptRun {
   }
 
   checkpoint(): void {
-    const { txn, deps } = this.#call;
+    const { txn } = this.#call;
     // A speculative run works with guessed values and might never terminate. Allow it as many
     // checkpoints as it passed before, so that each attempt discovers twice as many keys.
     this.#checkpointsLeft += txn?.isSpeculative === true ? -1 : 1;
     if (this.#checkpointsLeft < 0) throw notLoaded;
     txn?.heartbeat(Number.POSITIVE_INFINITY);
     if (this.#memoryWatch().isOverLimit()) throw new RedisError(memoryLimitError, 'aborted');
-    this.#enforceTimeLimit(timeLimitMs(deps));
+    this.#enforceTimeLimit();
   }
 
   #memoryWatch(): ScriptMemoryMonitor {
@@ -249,7 +245,8 @@ class ScriptExecution implements ScriptRun {
     return this.#memory;
   }
 
-  #enforceTimeLimit(limitMs: number, sinceMs: number = this.#startedAtMs): void {
+  #enforceTimeLimit(sinceMs: number = this.#startedAtMs): void {
+    const limitMs = thresholdMs(this.#call.deps);
     if (this.#call.deps.system.clock.monotonicMs() < sinceMs + limitMs) return;
     throw new RedisError(
       `ERR the script ran for more than ${limitMs} ms; it was aborted and ${peerErrorTexts.rolledBack}`,
@@ -283,22 +280,13 @@ const maxLogBytes = 4 * 1024 * 1024;
 const bytesPerLogLine = 100;
 const logLimitMessage = 'script exceeded its log output limit; further lines are dropped';
 
-/**
- * Script time limit in a ring. The requests of other nodes would time out behind a much longer script.
- */
-const ringTimeLimitMs = 500;
+/** Minimum time for which a speculative run may continue to discover keys. */
+const speculativeRunMs = 500;
 
 const checkIntervalMs = 20;
 
 function thresholdMs({ settings }: CommandDeps): number {
   return settings.number('busy-reply-threshold') || Number.POSITIVE_INFINITY;
-}
-
-function timeLimitMs(ports: CommandDeps): number {
-  return Math.min(
-    thresholdMs(ports),
-    ports.cluster.isMultiNode ? ringTimeLimitMs : Number.POSITIVE_INFINITY,
-  );
 }
 
 const logLevels = ['debug', 'verbose', 'notice', 'warning'] as const;

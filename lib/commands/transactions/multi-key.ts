@@ -99,6 +99,10 @@ function isOneGroup(
   return keys.length <= maxTransactionKeys && access.isAvailableGroup(session.db, keys, session);
 }
 
+function isStrictCall({ coordinator, policy, session }: CommandContext): boolean {
+  return policy.strict ?? coordinator.quorum(session.db).strict;
+}
+
 function writeInRing(
   call: CommandContext,
   args: readonly Buffer[],
@@ -116,7 +120,7 @@ function writeInRing(
       ),
     (error) => {
       // After a stall, the client may have continued elsewhere (rule: no stale execution).
-      if (health.stalledSince(sinceMs)) throw error;
+      if (health.stalledSince(sinceMs) || isStrictCall(call)) throw error;
       if (isDefiniteFailure(error)) return write.handler(call, args);
       // Like SET, an unanswered MSET continues on fallbacks. If they refuse it, it stays uncertain.
       const isInTime = system.clock.monotonicMs() - sinceMs < settings.number('request-timeout-ms');

@@ -84,6 +84,7 @@ function exec(execCall: CommandContext): MaybePromise<Reply> {
   const { queue, queueFailed, watchFailed } = session;
   if (queue === undefined) throw new RedisError('ERR EXEC without MULTI');
   const watched = session.watched.size === 0 ? [] : [...session.watched.values()];
+  execCall.deps.health.announceWork(queue.length, session.queuedBytes);
   resetMultiState(session);
   if (queueFailed) throw new RedisError(execAbortError);
   assert(queue.every(isExecutable), 'queued commands must come from a command index');

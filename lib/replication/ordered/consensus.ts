@@ -48,7 +48,7 @@ export interface ConsensusDeps extends PeerCallDeps {
   readonly background: AdmissionController;
   readonly catchUp: (member: number) => MaybePromise<void>;
   readonly damage: DamageTracker;
-  readonly failover: Pick<Failover, 'isResponsive' | 'watchPeers'>;
+  readonly failover: Pick<Failover, 'isResponsive'>;
   readonly store: Pick<Store, 'space'>;
   readonly trees: SlotHashes;
   readonly unreplicated: UnreplicatedTransactions;
@@ -102,14 +102,13 @@ export class Consensus {
 
   /** `checkPeer` throws if this node must not serve the peer. */
   start(topology: Topology, checkPeer: (from: PeerId, category: 'read' | 'keep') => void): void {
-    const { failover, ring, store, transport } = this.#deps;
+    const { ring, store, transport } = this.#deps;
     transport.handle(orderedKinds.consensus, ({ from, body, ageMs }) => {
       const message = decodeOrderedMessage(pooledCopy(body));
       const { op } = message.request;
       checkPeer(from, op === 'prepare' || op === 'confirm' ? 'read' : 'keep');
       if (op === 'accept' && (store.space.isFull || !hasSpaceFor(store.space, 2 * body.length)))
         throw new StoreError('full');
-      failover.watchPeers();
       this.#scheduleSweep();
       return andThen(
         this.acceptor.handle(message, ring.numberOf(from) ?? -1, ageMs),
@@ -196,8 +195,9 @@ export class Consensus {
   }
 
   #sweep(topology: Topology): void {
-    const { ring, system } = this.#deps;
+    const { ring, system, transport } = this.#deps;
     if (topology.isChanging) topology.recheck();
+    const cutoffMs = transport.busy.cutoffMs(system.clock.monotonicMs());
     const nowMs = system.clock.monotonicMs();
     const abandoned = [...this.acceptor.held.values()].filter((held) => {
       const { proposal, sender, sinceMs } = held;
@@ -210,10 +210,9 @@ export class Consensus {
         return false;
       const isOrphan =
         sender === undefined || sender === ring.self || !this.#deps.failover.isResponsive(sender);
-      return (
-        nowMs - sinceMs >
-        (isOrphan ? sweepPeriodMs : abandonedMs + transferMs(10 * proposal.payload.length))
-      );
+      return isOrphan
+        ? nowMs - sinceMs > sweepPeriodMs
+        : cutoffMs - sinceMs > abandonedMs + transferMs(10 * proposal.payload.length);
     });
     if (abandoned.length === 0 || this.#isSweeping) return;
     this.#isSweeping = true;

@@ -10,15 +10,12 @@
  */
 
 import { Deferred, noop } from '../../base/maybe-promise.ts';
-import type { Timer } from '../../base/runtime/interfaces.ts';
+import type { PeerHealth } from '../../cluster/membership/peer-health.ts';
 import { PeerError } from '../../cluster/transport/transport.ts';
 import type { PeerCallDeps } from '../coordinator/common/deps.ts';
 import { callMember } from '../coordinator/common/outbox.ts';
 import { orderedKinds } from './peer-kinds.ts';
-import { SilenceCore, silenceTickMs } from './silence-core.ts';
 
-/** Peers are watched only for this long after the last ordered request. */
-const idleTicks = 250;
 const askPeriodMs = 200;
 const avoidMs = 500;
 
@@ -27,53 +24,40 @@ interface Witness {
   askedAtMs: number;
 }
 
+export interface FailoverDeps extends PeerCallDeps {
+  readonly health: Pick<PeerHealth, 'isSilent' | 'onSilent'>;
+}
+
 export class Failover {
-  readonly #deps: PeerCallDeps;
-  readonly #minSilenceMs: number;
-  readonly #peers = new Map<number, SilenceCore>();
-  readonly #avoidedUntilMs = new Map<number, number>();
+  readonly #deps: FailoverDeps;
+  readonly #avoided = new Set<number>();
   /** Cached reachability reports, keyed by the reporting member and its target. */
   readonly #witnesses = new Map<string, Witness>();
   readonly #calls = new Map<Deferred<Buffer>, number>();
-  #timer: Timer | undefined;
-  #tickedAtMs = 0;
-  #idleTicks = 0;
 
-  constructor(deps: PeerCallDeps, minSilenceMs: number) {
+  constructor(deps: FailoverDeps) {
     this.#deps = deps;
-    this.#minSilenceMs = minSilenceMs;
   }
 
   start(): void {
-    const { ring, transport } = this.#deps;
+    const { health, ring, transport } = this.#deps;
+    health.onSilent((member) => this.#onSilent(member));
     transport.handle(orderedKinds.hears, ({ body }) => {
       const member = ring.numberOf(body.toString('hex'));
       return Buffer.of(Number(member !== undefined && this.isResponsive(member)));
     });
   }
 
-  stop(): void {
-    this.#timer?.cancel();
-    this.#timer = { cancel: noop };
-  }
-
-  /** Starts or prolongs failure detection. Called for every ordered request and message. */
-  watchPeers(): void {
-    this.#idleTicks = 0;
-    this.#timer ??= this.#deps.system.timers.every(silenceTickMs, () => this.#tick());
-  }
-
   isResponsive(member: number): boolean {
-    return (
-      this.#deps.ring.acceptsWrites(member) &&
-      this.#peers.get(member)?.isSilent !== true &&
-      !this.#avoidedUntilMs.has(member)
-    );
+    const { health, ring } = this.#deps;
+    return ring.acceptsWrites(member) && !health.isSilent(member) && !this.#avoided.has(member);
   }
 
   /** Bypasses a member that responds, but cannot commit. */
   avoid(member: number): void {
-    this.#avoidedUntilMs.set(member, this.#deps.system.clock.monotonicMs() + avoidMs);
+    if (this.#avoided.has(member)) return;
+    this.#avoided.add(member);
+    this.#deps.system.timers.after(avoidMs, () => this.#avoided.delete(member));
   }
 
   /** The member that holds the slot's lock for ordered requests. */
@@ -101,7 +85,7 @@ export class Failover {
   /** Returns a call that also fails when the member falls silent. */
   untilSilent(member: number, call: Deferred<Buffer>): Deferred<Buffer> {
     // A silent member is chosen only as a last resort, so wait for the full timeout.
-    if (this.#peers.get(member)?.isSilent) return call;
+    if (this.#deps.health.isSilent(member)) return call;
     const watched = new Deferred<Buffer>();
     const forget = (): void => void this.#calls.delete(watched);
     this.#calls.set(watched, member);
@@ -135,24 +119,10 @@ export class Failover {
     return witness.hears;
   }
 
-  #tick(): void {
-    const { ring, system, transport } = this.#deps;
-    const nowMs = system.clock.monotonicMs();
-    if (nowMs - this.#tickedAtMs < silenceTickMs / 2) return;
-    this.#tickedAtMs = nowMs;
-    for (const member of ring.others) {
-      const peer = this.#peers.get(member) ?? new SilenceCore(this.#minSilenceMs);
-      this.#peers.set(member, peer);
-      peer.tick(transport.receiveCount(ring.idOf(member)), ring.isDown(member));
-    }
-    for (const [member, untilMs] of this.#avoidedUntilMs)
-      if (untilMs < nowMs) this.#avoidedUntilMs.delete(member);
+  #onSilent(silent: number): void {
+    // Reports from an earlier outage no longer apply.
+    for (const member of this.#deps.ring.others) this.#witnesses.delete(`${member} ${silent}`);
     for (const [call, member] of this.#calls)
-      if (this.#peers.get(member)?.isSilent) call.reject(new PeerError('timeout'));
-    this.#idleTicks += 1;
-    if (this.#idleTicks < idleTicks || this.#calls.size > 0) return;
-    this.#timer?.cancel();
-    this.#timer = undefined;
-    for (const state of [this.#peers, this.#witnesses, this.#avoidedUntilMs]) state.clear();
+      if (member === silent) call.reject(new PeerError('timeout'));
   }
 }

@@ -12,17 +12,12 @@ export const needsDirectCommit: RedisError = new RedisError(
   'needs-direct',
 );
 
-/** Copying and logging a larger proposal would stall the owners until they consider each other down. */
-export const maxOrderedBytes: number = 16 * 1024 * 1024;
-
 /** Writes with a causal context are meant to be concurrent, so they are never ordered. */
 export function shouldOrder(
   deps: Pick<PeerCallDeps, 'ring' | 'settings'>,
   request: WriteRequest,
 ): boolean {
   const first = request.recordKeys[0];
-  if (first === undefined || request.access === 'context' || request.valueBytes > maxOrderedBytes)
-    return false;
-  if (request.policy.isDirect) return false;
+  if (first === undefined || request.access === 'context' || request.policy.isDirect) return false;
   return usesOrderedCommit(deps, first.db, request.policy.strict, request.r, request.w);
 }

@@ -8,7 +8,8 @@ import { heartbeatMinItems } from '../../base/heartbeat-thresholds.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { Deferred, runWithCallbacks } from '../../base/maybe-promise.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
-import type { PeerId, PeerRequest } from '../../cluster/transport/transport.ts';
+import { estimateWorkMs } from '../../cluster/transport/busy-periods.ts';
+import type { PeerId, PeerRequest, Transport } from '../../cluster/transport/transport.ts';
 import { refusalText } from '../../cluster/transport/transport.ts';
 import type { Record } from '../../model/causal/record.ts';
 import { decodeRecord } from '../../model/causal/record-codec.ts';
@@ -26,6 +27,7 @@ export interface CommitServiceDeps {
   readonly records: ReplicaStore;
   readonly replica: Replica;
   readonly ring: RingView;
+  readonly transport: Pick<Transport, 'announceBusy'>;
   readonly unackedPops: Pick<UnackedPops, 'trackReplicated'>;
 }
 
@@ -43,7 +45,10 @@ export function storeTransactions(
   transactions: readonly CommittedTransaction[],
   ifFits = true,
 ): Deferred<Buffer> {
-  const { replica } = deps;
+  const { replica, transport } = deps;
+  let recordCount = 0;
+  for (const { records } of transactions) recordCount += records.length;
+  transport.announceBusy(estimateWorkMs(recordCount));
   const message = new IncomingCommits(deps, from, transactions.length, ifFits);
   if (transactions.length > 1)
     replica.prefetchOf(transactions.map(({ records }) => records[0] as CommittedRecord));

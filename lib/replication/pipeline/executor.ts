@@ -10,6 +10,8 @@ import { expiryTimeMs } from '../../base/runtime/expiry-time.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import { sleepFor } from '../../base/runtime/interfaces.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import { estimateWorkMs } from '../../cluster/transport/busy-periods.ts';
+import type { Transport } from '../../cluster/transport/transport.ts';
 import { distinctKeys } from '../../storage/records/record-key.ts';
 import type { ReplicaStore, StagedRow } from '../../storage/replica/record-store.ts';
 import type { MutationResult } from '../../storage/replica/replica.ts';
@@ -39,6 +41,7 @@ export interface ExecutorDeps {
   readonly records: ReplicaStore;
   readonly ring: RingView;
   readonly system: System;
+  readonly transport: Pick<Transport, 'announceBusy'>;
   /** True if no other node holds any data. */
   holdsOnlyCopy(): boolean;
 }
@@ -94,7 +97,7 @@ export class Executor {
       if (at > 0 && !first.isSingleNode) nowMs = clock.monotonicMs();
       if (nowMs > endAtMs || mustWait(records, request)) batch.defer(request);
       else if (records.isSpeculative) this.#run(records, request, undefined);
-      else if (nowMs > request.deadlineMs) request.fail(requestTimeoutError());
+      else if (request.isOverdue(nowMs)) request.fail(requestTimeoutError());
       else if (!(records.areLocal(request) && this.tryOverwrite(request, batch))) {
         const edits = this.#editsAfter(requests, at, nowMs);
         at += edits?.length ?? 0;
@@ -183,7 +186,7 @@ export class Executor {
       const next = requests[end] as WriteRequest;
       if (!next.editsString || next.w !== w || next.recordKeys[0]?.id !== recordKeys[0]?.id) break;
       if (next.policy.strict !== policy.strict) break;
-      if (!next.isPending || nowMs > next.deadlineMs || this.#isStale(next)) break;
+      if (!next.isPending || next.isOverdue(nowMs) || this.#isStale(next)) break;
     }
     return end > at + 1 ? requests.slice(at + 1, end) : undefined;
   }
@@ -198,7 +201,7 @@ export class Executor {
   }
 
   #run(records: LoadedRecords, request: WriteRequest, edits: WriteRequest[] | undefined): void {
-    const { backends } = this.#deps;
+    const { backends, transport } = this.#deps;
     const isStale = this.#isStale(request);
     const txn = new TransactionAttempt(
       request.isSingleNode ? backends.singleNode : backends.ring,
@@ -221,6 +224,8 @@ export class Executor {
       if (isStale && needsOrder) throw new NotCoordinator();
       const isOnlyCopy =
         request.isSingleNode && changed.some(isRemoval) && this.#deps.holdsOnlyCopy();
+      if (!request.isSingleNode)
+        transport.announceBusy(estimateWorkMs(changed.length, txn.view.written.bytes));
       execution.setWrites(txn, records.store.stage(changed, isOnlyCopy));
       if (request.isExtensible) request.extendDeadline(changed.length * recordMs);
       execution.commitWith(this.#commit);

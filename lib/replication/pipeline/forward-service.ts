@@ -104,9 +104,9 @@ export class ForwardService {
     nowMs: number,
     identity: RequestIdentity | undefined,
   ): MaybePromise<Buffer | UpdateResult> {
-    const { replica, ring } = this.#deps;
+    const { replica, ring, transport } = this.#deps;
     // The sender has reported a timeout by now, and its client may have made later writes.
-    if (nowMs > deadlineMs)
+    if (transport.busy.cutoffMs(nowMs) > deadlineMs)
       throw new RedisError('CLUSTERDOWN the request timed out before it could start');
     if ('commands' in forwarded) {
       const traits = identity ? { ...forwarded.traits, identity } : forwarded.traits;

@@ -3,6 +3,7 @@
  *
  *   acquireLease   lease id u48 | a length-prefixed storage key for each key
  *                  -> varint milliseconds spent waiting for the keys
+ *                     | optional varint milliseconds by which the lease is longer than usual
  *   releaseLease   lease id u48
  *   renewLease     lease id u48
  */
@@ -31,12 +32,20 @@ export function decodeLeaseRequest(body: Buffer): {
   return { leaseId, recordKeys };
 }
 
-export function encodeLeaseResponse(waitedMs: number): Buffer {
-  return new ByteWriter(initialBufferBytes).varint(Math.ceil(waitedMs)).finish();
+export interface LeaseGrant {
+  readonly waitedMs: number;
+  /** Added to the lease and to each renewal, because a holder of many keys renews less often. */
+  readonly extraMs: number;
 }
 
-export function decodeLeaseResponse(body: Buffer): number {
-  return new ByteReader('a lease response', body).varint();
+export function encodeLeaseResponse({ waitedMs, extraMs }: LeaseGrant): Buffer {
+  const writer = new ByteWriter(initialBufferBytes).varint(Math.ceil(waitedMs));
+  return (extraMs === 0 ? writer : writer.varint(extraMs)).finish();
+}
+
+export function decodeLeaseResponse(body: Buffer): LeaseGrant {
+  const reader = new ByteReader('a lease response', body);
+  return { waitedMs: reader.varint(), extraMs: reader.isAtEnd ? 0 : reader.varint() };
 }
 
 export function encodeLeaseId(leaseId: number): Buffer {

@@ -14,7 +14,8 @@ import { NotCoordinator, RedisError } from '../../base/errors.ts';
 import { Deferred, type MaybePromise, noop } from '../../base/maybe-promise.ts';
 import type { System, Timer } from '../../base/runtime/interfaces.ts';
 import type { InFlight } from '../../cluster/leadership/in-flight.ts';
-import { PeerError, type PeerId } from '../../cluster/transport/transport.ts';
+import { estimateWorkMs, postponedPollMs } from '../../cluster/transport/busy-periods.ts';
+import { PeerError, type PeerId, type Transport } from '../../cluster/transport/transport.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type {
   LeadershipView,
@@ -25,6 +26,7 @@ import type { RequestBatcher } from '../coordinator/common/request-batcher.ts';
 import { ownerRoutes } from '../coordinator/common/routes.ts';
 import type { Failover } from '../ordered/failover.ts';
 import { transactionKinds } from '../transactions/peer-kinds.ts';
+import type { LeaseGrant } from './lease-messages.ts';
 import { decodeLeaseResponse, encodeLeaseId, encodeLeaseRequest } from './lease-messages.ts';
 import type { LockTable } from './lock-table.ts';
 import { distinctSlots } from './write-request.ts';
@@ -71,6 +73,13 @@ export interface Lease {
   release(): void;
 }
 
+/** The part of a lease that one member has granted. */
+interface LeaseTerm {
+  readonly durationMs: number;
+  /** A lower bound on the expiry, on the monotonic clock. */
+  endAtMs: number;
+}
+
 interface LeaseClientDeps extends PeerCallDeps {
   readonly commitMessages: Pick<RequestBatcher, 'flush'>;
   readonly leadership: LeadershipView;
@@ -108,8 +117,7 @@ export class LeaseClient {
       if (!isOwn) this.#deps.commitMessages.flush();
       for (const end of ends.splice(0)) end();
     };
-    /** The expiry of each grantor's lease, on the monotonic clock. */
-    const endsAtMs = new Map<number, number>();
+    const terms = new Map<number, LeaseTerm>();
     try {
       for (const owner of this.#inOrder([...byOwner.keys()])) {
         const wanted = byOwner.get(owner) ?? [];
@@ -119,15 +127,15 @@ export class LeaseClient {
           if (!leadership.grantsLeases) throw new NotCoordinator();
         } else {
           ends.push(() => this.#returnTo(owner, id));
-          endsAtMs.set(owner, await this.#requestLease(owner, id, wanted, isOrdered));
+          terms.set(owner, await this.#requestLease(owner, id, wanted, isOrdered));
         }
       }
     } catch (error) {
       release();
       throw error;
     }
-    const renew = (): MaybePromise<unknown> => this.#renew(id, endsAtMs);
-    if (endsAtMs.size > 0) {
+    const renew = (): MaybePromise<unknown> => this.#renew(id, terms);
+    if (terms.size > 0) {
       const timer = system.timers.every(leaseMs(this.#deps) / renewals, () => void renew());
       const renewNow = (): void => {
         void renew();
@@ -137,7 +145,7 @@ export class LeaseClient {
     }
     const isValid = (): boolean => {
       const nowMs = system.clock.monotonicMs();
-      return [...endsAtMs.values()].every((endAtMs) => nowMs <= endAtMs);
+      return [...terms.values()].every(({ endAtMs }) => nowMs <= endAtMs);
     };
     return { id, isValid, renew, release, grantorOf: ({ slot }) => grantors.get(slot) };
   }
@@ -148,13 +156,12 @@ export class LeaseClient {
     return [...owners].sort((a, b) => (ring.idOf(a) < ring.idOf(b) ? -1 : 1));
   }
 
-  /** Requests a lease from `owner` and returns a lower bound on its expiry time. */
   async #requestLease(
     owner: number,
     id: number,
     recordKeys: readonly RecordKey[],
     isOrdered: boolean,
-  ): Promise<number> {
+  ): Promise<LeaseTerm> {
     const { failover, ring, transport, settings, system } = this.#deps;
     const askedAtMs = system.clock.monotonicMs();
     const body = encodeLeaseRequest(id, recordKeys);
@@ -162,7 +169,9 @@ export class LeaseClient {
     try {
       const call = transport.call(peer, transactionKinds.acquireLease, body, settings().timeoutMs);
       const answer = await (isOrdered ? failover.untilSilent(owner, call) : call);
-      return askedAtMs + decodeLeaseResponse(answer) + leaseMs(this.#deps);
+      const { waitedMs, extraMs } = decodeLeaseResponse(answer);
+      const durationMs = leaseMs(this.#deps) + extraMs;
+      return { durationMs, endAtMs: askedAtMs + waitedMs + durationMs };
     } catch (error) {
       if (!(error instanceof PeerError)) throw error;
       throw new RedisError(
@@ -175,14 +184,15 @@ export class LeaseClient {
    * A grantor that has reclaimed its keys rejects the renewal, and the lease keeps its old expiry.
    * The request times out when the renewed lease would have expired.
    */
-  #renew(id: number, endsAtMs: Map<number, number>): MaybePromise<unknown> {
+  #renew(id: number, terms: ReadonlyMap<number, LeaseTerm>): MaybePromise<unknown> {
     const { ring, transport, system } = this.#deps;
-    const forMs = leaseMs(this.#deps);
-    const endAtMs = system.clock.monotonicMs() + forMs;
-    const answers = [...endsAtMs.keys()].map((owner) =>
+    const askedAtMs = system.clock.monotonicMs();
+    const answers = [...terms].map(([owner, term]) =>
       transport
-        .call(ring.idOf(owner), transactionKinds.renewLease, encodeLeaseId(id), forMs)
-        .then(() => endsAtMs.set(owner, endAtMs), noop),
+        .call(ring.idOf(owner), transactionKinds.renewLease, encodeLeaseId(id), term.durationMs)
+        .then(() => {
+          term.endAtMs = askedAtMs + term.durationMs;
+        }, noop),
     );
     return Promise.all(answers);
   }
@@ -210,10 +220,12 @@ export class LeaseClient {
 interface LeaseGrantorDeps extends TimeLimit {
   readonly system: System;
   readonly inFlight: InFlight;
+  readonly transport: Pick<Transport, 'busy'>;
 }
 
 interface GrantedLease {
   readonly isBack: Deferred<void>;
+  readonly extraMs: number;
   /** Reclaims the lease when it expires. Undefined until the lease is granted. */
   timer: Timer | undefined;
   /** The time after which the holder can no longer execute, unless it renews the lease. */
@@ -233,15 +245,16 @@ export class LeaseGrantor {
     this.#locks = locks;
   }
 
-  /** Grants a lease and resolves with the time spent waiting for the keys, in milliseconds. */
-  async grant(to: PeerId, leaseId: number, recordKeys: readonly RecordKey[]): Promise<number> {
-    const { settings, system, inFlight } = this.#deps;
+  /** Resolves once the keys are locked for the holder. */
+  async grant(to: PeerId, leaseId: number, recordKeys: readonly RecordKey[]): Promise<LeaseGrant> {
+    const { settings, system, inFlight, transport } = this.#deps;
     const { clock } = system;
     const lending = inFlight.begin();
     const name = `${to}:${leaseId}`;
     const askedAtMs = clock.monotonicMs();
     const isBack = new Deferred<void>();
-    const lent: GrantedLease = { isBack, timer: undefined, useEndsAtMs: askedAtMs };
+    const extraMs = estimateWorkMs(recordKeys.length);
+    const lent: GrantedLease = { isBack, extraMs, timer: undefined, useEndsAtMs: askedAtMs };
     this.#granted.set(name, lent);
     const unlock = await this.#locks.lock(distinctSlots(recordKeys));
     this.#extend(lent);
@@ -252,15 +265,30 @@ export class LeaseGrantor {
       unlock();
     };
     isBack.listen(end, end);
-    const waitedMs = clock.monotonicMs() - askedAtMs;
-    // The requester has already timed out.
-    if (waitedMs > settings().timeoutMs) isBack.resolve();
-    return waitedMs;
+    const nowMs = clock.monotonicMs();
+    if (transport.busy.cutoffMs(nowMs) - askedAtMs > settings().timeoutMs) {
+      isBack.resolve();
+      throw new RedisError('CLUSTERDOWN timed out waiting for the key lease');
+    }
+    return { waitedMs: nowMs - askedAtMs, extraMs };
   }
 
   #extend(lent: GrantedLease): void {
-    lent.useEndsAtMs = this.#deps.system.clock.monotonicMs() + leaseMs(this.#deps);
-    this.#takeBackAfter(lent, reclaimMs(this.#deps));
+    const nowMs = this.#deps.system.clock.monotonicMs();
+    lent.useEndsAtMs = nowMs + leaseMs(this.#deps) + lent.extraMs;
+    this.#reclaimAt(lent, nowMs + reclaimMs(this.#deps) + lent.extraMs);
+  }
+
+  /** A busy holder may have begun to execute in time, and have yet to send its commit. */
+  #reclaimAt(lent: GrantedLease, atMs: number): void {
+    const { system, transport } = this.#deps;
+    const leftMs = atMs - system.clock.monotonicMs();
+    lent.timer?.cancel();
+    lent.timer = system.timers.after(leftMs > 0 ? leftMs : postponedPollMs, () => {
+      const nowMs = system.clock.monotonicMs();
+      if (transport.busy.cutoffMs(nowMs) < Math.min(atMs, nowMs)) this.#reclaimAt(lent, atMs);
+      else lent.isBack.resolve();
+    });
   }
 
   #takeBackAfter(lent: GrantedLease, ms: number): void {

@@ -14,6 +14,8 @@ import { expiryTimeMs } from '../../base/runtime/expiry-time.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import { sleepFor } from '../../base/runtime/interfaces.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import { estimateWorkMs } from '../../cluster/transport/busy-periods.ts';
+import type { Transport } from '../../cluster/transport/transport.ts';
 import type { Record } from '../../model/causal/record.ts';
 import { holdsCollection } from '../../model/causal/visibility.ts';
 import type { FlushTimestamps } from '../../storage/records/flush-timestamps.ts';
@@ -57,6 +59,7 @@ export interface LoaderDeps extends LoadedRecordsDeps {
   readonly ring: RingView;
   readonly settings: () => OperationSettings;
   readonly system: System;
+  readonly transport: Pick<Transport, 'announceBusy'>;
 }
 
 /** Maximum number of concurrent key reads. More would starve other work here and on the peers. */
@@ -123,12 +126,18 @@ class BatchLoad implements LeafCheckListener, RequestWait {
       request.isSloppy = false;
       needsQuorum ||= request.access === 'modify';
     }
+    this.#announceWork();
     if (first.isSingleNode) this.#loadLocal();
     else if (this.#batch.isOrdered) this.#loadQuorum('overlapping');
     else if (first.skipsLease && !this.#deps.ring.isOwner(first.slots[0] ?? 0))
       this.#loadOnFallback();
     else if (needsQuorum) this.#loadQuorum('configured');
     else this.#loadLocal();
+  }
+
+  #announceWork(): void {
+    const { first, recordKeys } = this.#batch;
+    if (!first.isSingleNode) this.#deps.transport.announceBusy(estimateWorkMs(recordKeys.length));
   }
 
   /**
@@ -208,8 +217,10 @@ class BatchLoad implements LeafCheckListener, RequestWait {
   }
 
   async #readAll(recordKeys: readonly RecordKey[]): Promise<void> {
-    for (let at = 0; at < recordKeys.length && !this.#isDone; at += maxConcurrentReads)
+    for (let at = 0; at < recordKeys.length && !this.#isDone; at += maxConcurrentReads) {
+      this.#announceWork();
       await awaitAll(recordKeys.slice(at, at + maxConcurrentReads), (key) => this.#read(key));
+    }
   }
 
   async #read(recordKey: RecordKey): Promise<void> {
@@ -261,6 +272,7 @@ class BatchLoad implements LeafCheckListener, RequestWait {
 
   #loadLocal(): void {
     if (this.#isDone) return;
+    this.#announceWork();
     const nowMs = expiryTimeMs(this.#deps.system.clock);
     const cached = new LoadedRecords(this.#deps, this.#batch, this.#store, nowMs, this.#known);
     if (!cached.openAll()) this.#loadFromDisk(nowMs);

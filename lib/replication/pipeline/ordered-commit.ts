@@ -20,7 +20,7 @@ import type { UnackedPops } from '../transactions/unacked-pops.ts';
 import type { Batch } from './batch.ts';
 import type { Commit, ExecutedTransaction } from './commit.ts';
 import { newMemberNotReadyError } from './commit.ts';
-import { maxOrderedBytes, needsDirectCommit } from './commit-mode.ts';
+import { needsDirectCommit } from './commit-mode.ts';
 import type { DirectCommit } from './direct-commit.ts';
 import { OrderedBatch } from './ordered-batch.ts';
 import { ProposalDraft } from './proposal-draft.ts';
@@ -57,8 +57,6 @@ export class OrderedCommit implements Commit, RequestWait {
     const ordered = this.#executing.get(batch) ?? new OrderedBatch(batch);
     // A flush concerns all slots, so no ballot covers it.
     if (flushes.size > 0) throw needsDirectCommit;
-    if (rows.reduce((bytes, { row }) => bytes + row.length, 0) > maxOrderedBytes)
-      throw needsDirectCommit;
     if (rows.length > 0) this.#refuseUnlessReachable(request, ordered.claim.slots);
     const mustPropose = needsProposal(executed);
     // Direct commit needs no space for a proposal, so deletes still work when most disks are full.

@@ -13,6 +13,8 @@
 
 import { RedisError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
+import { estimateWorkMs } from '../../cluster/transport/busy-periods.ts';
+import type { Transport } from '../../cluster/transport/transport.ts';
 import type { OperationCounts } from '../coordinator/common/operation-counts.ts';
 import type { Throttle } from '../coordinator/common/throttle.ts';
 import type { TimeoutQueue } from '../coordinator/common/timeout-queue.ts';
@@ -42,6 +44,7 @@ export type PipelineDeps = RouterDeps &
     readonly counts: OperationCounts;
     readonly deadline: TimeoutQueue;
     readonly throttle: Throttle;
+    readonly transport: Transport;
     readonly commits: {
       readonly singleNode: Commit;
       readonly ring: Commit;
@@ -93,23 +96,26 @@ export class WritePipeline implements RequestListener {
   }
 
   #awaitPermit(request: WriteRequest): void {
-    const { system, throttle } = this.#deps;
+    const { system, throttle, transport } = this.#deps;
     request.sinceMs = request.arrivedAtMs;
     throttle.enqueue(request.slots[0] ?? 0, () => {
       const nowMs = system.clock.monotonicMs();
       const maxWaitMs = queueTimeouts * this.#deps.settings().timeoutMs;
       // The client may have given up by now, and made later writes through another node.
-      if (nowMs - request.arrivedAtMs > maxWaitMs) request.fail(new RedisError(overloadedMessage));
+      if (transport.busy.cutoffMs(nowMs) - request.arrivedAtMs > maxWaitMs)
+        request.fail(new RedisError(overloadedMessage));
       else this.#route(request, nowMs);
     });
   }
 
   /** Starts the timeout, and forwards the request unless this node is to execute it. */
   #route(request: WriteRequest, nowMs: number): void {
+    this.#deps.transport.announceBusy(
+      estimateWorkMs(request.recordKeys.length, request.valueBytes),
+    );
     request.startDeadline(this.#deps, nowMs);
     request.isOrdered =
       request.origin === 'peer' ? request.identity !== undefined : shouldOrder(this.#deps, request);
-    if (request.isOrdered) this.#deps.failover.watchPeers();
     if (request.isRouted) this.#router.route(request);
     else this.#lock(request);
   }

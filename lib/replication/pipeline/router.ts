@@ -93,7 +93,7 @@ export class Router {
     const { member } = request;
     if (member === undefined || request.hasExecuted) return false;
     if (error instanceof RedisError && error.isResult) return false;
-    if (system.clock.monotonicMs() >= request.deadlineMs) return false;
+    if (request.isOverdue(system.clock.monotonicMs())) return false;
     const retries = request.retryState();
     retries.lastError = error;
     if (request.isOrdered) return this.#retryOrdered(request, member, error);

@@ -9,6 +9,9 @@ import type { KeyLocator, RecordKey } from '../../storage/records/record-key.ts'
 import { ownerRoutes } from '../coordinator/common/routes.ts';
 import { commonKeyPrefix } from './common-key-prefix.ts';
 
+/** The prefix only affects routing, so a sample of the keys is enough. */
+const maxPrefixKeys = 100;
+
 interface RoutingDeps {
   readonly locator: KeyLocator;
   readonly ring: RingView;
@@ -26,7 +29,11 @@ export function chooseExecutor(
 ): number | undefined {
   return (
     commonCoordinator(deps, slots) ??
-    commonOwner(deps, slots, target ?? commonKeyPrefix(recordKeys.map(({ key }) => key)))
+    commonOwner(
+      deps,
+      slots,
+      target ?? commonKeyPrefix(recordKeys.slice(0, maxPrefixKeys).map(({ key }) => key)),
+    )
   );
 }
 

@@ -106,11 +106,11 @@ export class TransactionService {
    * data.
    */
   async #grant(to: PeerId, leaseId: number, recordKeys: readonly RecordKey[]): Promise<Buffer> {
-    const waitedMs = await this.#grantor.grant(to, leaseId, recordKeys);
+    const grant = await this.#grantor.grant(to, leaseId, recordKeys);
     // Leadership may have moved during the wait.
     this.#requireGranting();
     await this.#deps.replica.staging.settled(recordKeys);
-    return encodeLeaseResponse(waitedMs);
+    return encodeLeaseResponse(grant);
   }
 
   #handlePops(): void {

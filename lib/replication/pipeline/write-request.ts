@@ -5,6 +5,8 @@ import { RedisError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { Deferred } from '../../base/maybe-promise.ts';
 import type { System, Timer } from '../../base/runtime/interfaces.ts';
+import { postponedPollMs } from '../../cluster/transport/busy-periods.ts';
+import type { Transport } from '../../cluster/transport/transport.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { StagedRow } from '../../storage/replica/record-store.ts';
@@ -57,6 +59,7 @@ export interface DeadlineDeps {
   readonly deadline: TimeoutQueue;
   readonly settings: () => OperationSettings;
   readonly system: System;
+  readonly transport: Pick<Transport, 'busy'>;
 }
 
 /** While its queue advances, a request may wait for this many request timeouts. */
@@ -250,22 +253,29 @@ export abstract class WriteRequest<T = unknown> implements TimeoutListener {
   /** True if the request was admitted less than this many timeouts ago. */
   isWithin(timeouts: number): boolean {
     if (this.#deps === undefined) return true;
-    const { settings, system } = this.#deps;
-    return system.clock.monotonicMs() - this.sinceMs < timeouts * settings().timeoutMs;
+    const { settings, system, transport } = this.#deps;
+    const cutoffMs = transport.busy.cutoffMs(system.clock.monotonicMs());
+    return cutoffMs - this.sinceMs < timeouts * settings().timeoutMs;
+  }
+
+  isOverdue(nowMs: number): boolean {
+    return this.#deps !== undefined && this.#deps.transport.busy.cutoffMs(nowMs) >= this.deadlineMs;
   }
 
   /** Requests share one timer. Only those that outlive the usual timeout get their own. */
   onTimeout(): void {
     if (this.#deps === undefined) return;
     const { clock, timers } = this.#deps.system;
-    if (clock.monotonicMs() >= this.deadlineMs) {
+    if (this.isOverdue(clock.monotonicMs())) {
       const error =
         this.waitsFor === undefined ? requestTimeoutError() : this.waitsFor.expire(this);
       if (error === undefined) this.extendDeadline();
       else this.fail(error);
     }
     if (!this.isPending) return;
-    const leftMs = Math.max(1, this.deadlineMs - clock.monotonicMs());
+    const nowMs = clock.monotonicMs();
+    const isPostponed = nowMs >= this.deadlineMs && !this.isOverdue(nowMs);
+    const leftMs = isPostponed ? postponedPollMs : Math.max(1, this.deadlineMs - nowMs);
     this.#timer = timers.after(leftMs, () => this.onTimeout());
   }
 }

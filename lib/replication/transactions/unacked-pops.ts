@@ -131,7 +131,7 @@ export class UnackedPops {
     this.#deps = deps;
     this.#transactions = transactions;
     const keptMs = (): number => 2 * deps.settings().timeoutMs;
-    this.#due = new TimeoutQueue(deps.system, keptMs);
+    this.#due = new TimeoutQueue(deps.system, keptMs, deps.transport.busy);
     this.#ackSender = new PopAckSender(deps, keptMs);
     this.#stored = new PopStore(deps);
   }
@@ -236,8 +236,11 @@ export class UnackedPops {
    * is too late.
    */
   fromReceipt(label: Buffer, requestedAtMs: number): UnackedPop {
-    const { settings, system } = this.#deps;
-    if (system.clock.monotonicMs() - requestedAtMs > settings().timeoutMs) {
+    const { settings, system, transport } = this.#deps;
+    if (
+      transport.busy.cutoffMs(system.clock.monotonicMs()) - requestedAtMs >
+      settings().timeoutMs
+    ) {
       throw new RedisError('UNCERTAIN the pop timed out; any removed elements will be requeued');
     }
     const { number, recordKey } = decodePopReceipt(label);

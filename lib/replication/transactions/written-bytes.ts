@@ -14,7 +14,7 @@ const tooLarge = `ERR the transaction or script would write more than 1 GB, and 
 const minSharedBytes = 256;
 
 export class WrittenBytes {
-  #bytes = 0;
+  bytes = 0;
 
   /**
    * Counts a written record, then calls `check`. `before` is the transaction's previous write to
@@ -23,14 +23,14 @@ export class WrittenBytes {
   add(record: Record, before: Record | undefined): void {
     for (const { bytes } of record.siblings) {
       const mayShare = before !== undefined && bytes.length >= minSharedBytes;
-      if (!(mayShare && sharesMemory(bytes, before))) this.#bytes += bytes.length;
+      if (!(mayShare && sharesMemory(bytes, before))) this.bytes += bytes.length;
     }
     this.check();
   }
 
   /** Throws once the limit has been exceeded, even if that write was later rolled back. */
   check(): void {
-    if (this.#bytes > maxBytes) throw new RedisError(tooLarge, 'aborted');
+    if (this.bytes > maxBytes) throw new RedisError(tooLarge, 'aborted');
   }
 }
 

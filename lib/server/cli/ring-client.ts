@@ -91,6 +91,7 @@ function vitalsFromInfo(info: ReadonlyMap<string, string>): NodeVitals {
     storageBytes: number('storage_bytes'),
     records: number('records'),
     hints: number('hints_pending'),
+    term: 0,
     elections: 0,
     incompleteLoads: 0,
     pendingPartitions: number('transfer_partitions_pending'),

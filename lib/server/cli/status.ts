@@ -87,7 +87,7 @@ function formatNodes({ nodes }: RingReport, contactedHost: string): string[] {
   const showsTransfers = nodes.some(({ transfer }) => transfer.total > 0);
   const head = ['NODE', 'ADDRESS', 'STATE', 'ZONE', 'VERSION', 'SHARE', 'SIZE', 'HINTS'];
   const showsElections = nodes.some(({ vitals }) => vitals?.elections);
-  if (showsElections) head.push('ELECTIONS', 'INCOMPLETE');
+  if (showsElections) head.push('TERM', 'ELECTIONS', 'INCOMPLETE');
   const row = ({ name, host, port, state, zone, share, vitals, transfer }: NodeReport) => [
     name,
     formatEndpoint({ host: host || contactedHost, port }),
@@ -97,7 +97,9 @@ function formatNodes({ nodes }: RingReport, contactedHost: string): string[] {
     formatShare(share),
     vitals === null ? '-' : formatHumanSize(vitals.storageBytes),
     vitals?.hints ?? '-',
-    ...(showsElections ? [vitals?.elections ?? '-', vitals?.incompleteLoads ?? '-'] : []),
+    ...(showsElections
+      ? [vitals?.term, vitals?.elections, vitals?.incompleteLoads].map((count) => count ?? '-')
+      : []),
     ...(showsTransfers ? [transfer.total > 0 ? `${transfer.done}/${transfer.total}` : '-'] : []),
   ];
   return formatTable(showsTransfers ? [...head, 'RECEIVED'] : head, nodes.map(row));

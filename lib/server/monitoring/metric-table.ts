@@ -253,6 +253,7 @@ export const metricGroups: readonly MetricGroup[] = [
       gauge('members', 'Members of the ring.'),
       gauge('members_up', 'Members that respond to this node, including itself.'),
       gauge('members_outdated', 'Members that run an older version.'),
+      gauge('leadership_term', 'Times this process has acquired leadership or stepped down.'),
       {
         name: 'member_up',
         type: 'gauge',

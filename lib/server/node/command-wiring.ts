@@ -171,6 +171,7 @@ function createCommandDeps(
     },
     health: {
       heartbeat: () => coordination.heartbeat(),
+      announceWork: (items, bytes) => coordination.announceWork(items, bytes),
       refusal: () =>
         founding.refusal ?? servingGuard.current ?? (imports?.isActive ? readOnly : undefined),
       diskFullError: coordination.fullDisks.refusal.bind(coordination.fullDisks),

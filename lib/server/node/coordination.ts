@@ -17,6 +17,7 @@ import type { RingClock } from '../../cluster/membership/ring-clock.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import type { PubSub } from '../../cluster/pubsub/pubsub.ts';
 import { RingPubSubPeers } from '../../cluster/pubsub/ring-peers.ts';
+import { estimateWorkMs } from '../../cluster/transport/busy-periods.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
 import type { Ring } from '../../commands/core/deps.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
@@ -180,6 +181,15 @@ export class Coordination {
    */
   stalledSince(sinceMs: number): boolean {
     return this.isMultiNode && this.#components.leadership.stalledSince(sinceMs);
+  }
+
+  /** Counts the times that this process has acquired leadership or stepped down. */
+  get term(): number {
+    return this.#components.leadership.term;
+  }
+
+  announceWork(items: number, bytes: number): void {
+    if (this.isMultiNode) this.#components.transport.announceBusy(estimateWorkMs(items, bytes));
   }
 
   /** Sends a heartbeat during long synchronous work. See `Leadership`. */

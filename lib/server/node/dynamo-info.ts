@@ -71,6 +71,7 @@ function memberFields({ coordination, topology }: DynamoInfoDeps): InfoFields {
     ['members', reading.members.length],
     ['members_up', coordination.membersUp],
     ['members_outdated', coordination.members.outdated],
+    ['leadership_term', coordination.term],
     ['suspicions_refuted', gossip.refuted],
     ['partitions_owned', self?.partitions ?? 0],
     ['partitions_first', self?.first ?? 0],

@@ -93,8 +93,8 @@ export class Operations {
     this.#forwarder = new Forwarder(deps);
     const isSingleNode = (): boolean => this.#isSingleNode;
     const { unackedPops, waits } = this;
-    const { locator, replica, ring, settings } = deps;
-    this.#commits = { grantor, records: replica.staging, replica, ring, unackedPops };
+    const { locator, replica, ring, settings, transport } = deps;
+    this.#commits = { grantor, records: replica.staging, replica, ring, transport, unackedPops };
     this.#consensus = new Consensus(deps, (section, executor) =>
       applySection(this.#commits, section, executor),
     );
@@ -144,7 +144,6 @@ export class Operations {
 
   stop(): void {
     this.#consensus.stop();
-    this.#deps.failover.stop();
   }
 
   /** True if new operations skip the stages that involve other nodes. */

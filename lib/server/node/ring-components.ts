@@ -257,13 +257,12 @@ type CreatedComponents = Pick<
 function assembleComponents(deps: RingComponentsDeps, created: CreatedComponents): RingComponents {
   const { system, ringClock, config, replica } = deps;
   const { ringKey } = deps.topology.identity;
+  const { busy } = deps.transport;
   const { ring, membership, inFlight } = created;
   const settings = watchOperationSettings(config, ring, deps.topology.identity.n);
   const silenceMs = getPeerSilenceMs(deps);
-  const failover = new Failover(
-    { ring, settings, system, transport: deps.transport },
-    silenceMs / 4,
-  );
+  const { health } = membership;
+  const failover = new Failover({ health, ring, settings, system, transport: deps.transport });
   return {
     ...deps,
     ...created,
@@ -293,11 +292,11 @@ function assembleComponents(deps: RingComponentsDeps, created: CreatedComponents
       expectsCoordinator: (slot) => expectsCoordinator(created, slot),
       isChanging: () => created.leadership.isChanging,
       isResuming: () => created.leadership.isResuming,
-      timeoutMs: () => settings().timeoutMs,
+      cutoffMs: () => busy.cutoffMs(system.clock.monotonicMs()) - settings().timeoutMs,
     }),
     unreplicated: new UnreplicatedTransactions(),
     expiries: new ExpiryBarrier(system, () => ringClock.spreadMs),
     hedge: new TimeoutQueue(system, () => hedgeMs),
-    deadline: new TimeoutQueue(system, () => settings().timeoutMs),
+    deadline: new TimeoutQueue(system, () => settings().timeoutMs, busy),
   };
 }

@@ -139,6 +139,7 @@ export class RingReporter {
       storageBytes: store.sizeBytes(),
       records: Math.max(0, store.records - hints.pending),
       hints: hints.pending,
+      term: coordination.term,
       elections: this.#deps.counts.slotElections,
       incompleteLoads: this.#deps.counts.incompleteLoads,
       pendingPartitions: coordination.partitionsToReceive,

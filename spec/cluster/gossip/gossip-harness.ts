@@ -8,6 +8,7 @@ import { Deferred, isPromise } from '../../../lib/base/maybe-promise.ts';
 import type { System } from '../../../lib/base/runtime/interfaces.ts';
 import { Gossip } from '../../../lib/cluster/gossip/gossip.ts';
 import type { GossipState, MemberEntry } from '../../../lib/cluster/gossip/member-entry.ts';
+import { BusyPeriods } from '../../../lib/cluster/transport/busy-periods.ts';
 import { frameHeaderBytes } from '../../../lib/cluster/transport/peer-frames.ts';
 import {
   type PeerAddress,
@@ -372,6 +373,10 @@ export class GossipNode implements Transport {
   }
 
   sendHeartbeat(): void {}
+
+  readonly busy = new BusyPeriods();
+
+  announceBusy(): void {}
   redial(): void {}
 
   onOutdated(): void {}

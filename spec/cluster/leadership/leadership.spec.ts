@@ -5,6 +5,7 @@ import { Deferred, runWithCallbacks } from '../../../lib/base/maybe-promise.ts';
 import { InFlight } from '../../../lib/cluster/leadership/in-flight.ts';
 import { Leadership } from '../../../lib/cluster/leadership/leadership.ts';
 import { MemberTerms } from '../../../lib/cluster/leadership/terms.ts';
+import { BusyPeriods } from '../../../lib/cluster/transport/busy-periods.ts';
 import {
   PeerError,
   type PeerId,
@@ -44,7 +45,11 @@ async function startMembers(
   copies = 3,
 ): Promise<ReadonlyMap<PeerId, Member>> {
   const handlers = new Map<PeerId, Map<number, PeerRequestHandler>>();
-  const transportOf = (from: PeerId): Pick<Transport, 'call' | 'handle' | 'sendHeartbeat'> => ({
+  const transportOf = (
+    from: PeerId,
+  ): Pick<Transport, 'call' | 'handle' | 'sendHeartbeat' | 'announceBusy' | 'busy'> => ({
+    busy: new BusyPeriods(),
+    announceBusy: () => undefined,
     sendHeartbeat: () => {
       scenario.heartbeats += 1;
     },

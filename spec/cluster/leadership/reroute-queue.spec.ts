@@ -16,7 +16,7 @@ function createHarness() {
     expectsCoordinator: () => ring.isFilledSoon,
     isChanging: () => own.isChanging,
     isResuming: () => false,
-    timeoutMs: () => timeoutMs,
+    cutoffMs: () => time.system().clock.monotonicMs() - timeoutMs,
   });
   const released: unknown[] = [];
   const wait = (ticket: RerouteTicket): void =>

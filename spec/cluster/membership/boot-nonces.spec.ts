@@ -3,6 +3,7 @@
 import { expect } from 'chai';
 import { Deferred } from '../../../lib/base/maybe-promise.ts';
 import { BootNonces } from '../../../lib/cluster/membership/boot-nonces.ts';
+import { BusyPeriods } from '../../../lib/cluster/transport/busy-periods.ts';
 import type {
   PeerId,
   PeerRequestHandler,
@@ -41,6 +42,8 @@ class Pair {
       failPendingCalls: () => undefined,
       isConnected: (peer) => this.joined && peer === other,
       sendHeartbeat: () => undefined,
+      announceBusy: () => undefined,
+      busy: new BusyPeriods(),
       redial: () => undefined,
       linkCounts: () => ({ open: 0, plaintext: 0, renewing: 0 }),
       sent: { frames: 0, messages: 0 },

@@ -6,17 +6,16 @@
 import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
 import { PeerHealth } from '../../../lib/cluster/membership/peer-health.ts';
-import { PeerHealthCore } from '../../../lib/cluster/membership/peer-health-core.ts';
+import { healthTickMs, PeerHealthCore } from '../../../lib/cluster/membership/peer-health-core.ts';
 import { PeerTransport } from '../../../lib/cluster/transport/peer-transport.ts';
 import { SimNetwork } from '../../sim/sim-network.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 
-/** Equivalent to 16 failure detector ticks. */
 const silenceMs = 800;
 
 describe('PeerHealthCore', () => {
   function upCore(): PeerHealthCore {
-    const core = new PeerHealthCore(silenceMs);
+    const core = new PeerHealthCore(16 * healthTickMs);
     core.onPingReply();
     core.tick(1, true);
     return core;
@@ -54,6 +53,26 @@ describe('PeerHealthCore', () => {
     expect(core.status).to.equal('down');
     core.onPingReply();
     expect(core.status).to.equal('up');
+  });
+
+  it('ignores the silence of a peer that has announced long work', () => {
+    const core = upCore();
+    for (let tick = 0; tick < 100; tick += 1) core.tick(1, true, true);
+    expect([core.status, core.isSilent]).to.deep.equal(['up', false]);
+  });
+
+  it('gives a peer more time after a long gap, until it has been steady again', () => {
+    const core = upCore();
+    let received = 1;
+    const countTicksUntilSilent = () => {
+      core.tick(++received, false);
+      let ticks = 0;
+      for (; !core.isSilent; ticks += 1) core.tick(received, false);
+      return ticks;
+    };
+    expect([countTicksUntilSilent(), countTicksUntilSilent()]).to.deep.equal([4, 6]);
+    for (let tick = 0; tick < 500; tick += 1) core.tick(++received, false);
+    expect(countTicksUntilSilent()).to.equal(4);
   });
 
   it('ignores silence while no ping is outstanding', () => {

@@ -9,6 +9,7 @@ export const healthyVitals: NodeVitals = {
   storageBytes: 2 ** 40,
   records: 42,
   hints: 0,
+  term: 0,
   elections: 0,
   incompleteLoads: 0,
   pendingPartitions: 0,

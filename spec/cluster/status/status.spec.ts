@@ -104,7 +104,7 @@ describe('the status reply', () => {
   );
 
   it('keeps format 1, and tolerates added fields', () => {
-    const vitals = { ...troubledVitals, elections: 8, incompleteLoads: 2 };
+    const vitals = { ...troubledVitals, term: 3, elections: 8, incompleteLoads: 2 };
     const encoded = encodeVitals(vitals);
     expect(encoded.subarray(0, stored.length)).to.deep.equal(stored);
     expect(decodeVitals(stored)).to.deep.equal(troubledVitals);

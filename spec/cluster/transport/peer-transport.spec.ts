@@ -301,7 +301,7 @@ describe('peer links under faults', () => {
     await harness.run(c.connected(d));
   });
 
-  it('fails calls as overloaded once 64 MB are waiting to be sent', async () => {
+  it('fails calls as overloaded once 64 MB are waiting besides the largest message', async () => {
     const [a, b] = await pair();
     harness.network.pause('n1');
     const body = Buffer.alloc(8 * mega);
@@ -311,8 +311,8 @@ describe('peer links under faults', () => {
       await harness.time.advance(1);
     }
     const ends = await harness.run(Promise.all(calls));
-    expect(ends.filter((end) => end === 'overloaded')).to.have.length(3);
-    expect(ends.filter((end) => end === 'timeout')).to.have.length(9);
+    expect(ends.filter((end) => end === 'overloaded')).to.have.length(2);
+    expect(ends.filter((end) => end === 'timeout')).to.have.length(10);
     harness.network.resume('n1');
     await harness.time.advance(1000);
     expect(await harness.run(a.request(b, 'free again'))).to.equal('free again');

@@ -16,6 +16,7 @@ import { RerouteQueue } from '../../../lib/cluster/leadership/reroute-queue.ts';
 import { RingView } from '../../../lib/cluster/leadership/ring-view.ts';
 import { loadMembership } from '../../../lib/cluster/membership/ring-rows.ts';
 import { Topology } from '../../../lib/cluster/membership/topology.ts';
+import { BusyPeriods } from '../../../lib/cluster/transport/busy-periods.ts';
 import {
   PeerError,
   type PeerId,
@@ -282,7 +283,13 @@ export class ReplicationTestNode {
       damage: new DamageTracker(replicaHarness.store),
       lastMessages: { hasRecentDisconnect: false, allDrained: undefined },
       acceptorStore: new AcceptorStore(replicaHarness.store, system, new Map()),
-      failover: new Failover({ ring: view, settings: () => settings, system, transport }, 10_000),
+      failover: new Failover({
+        health: { isSilent: () => false, onSilent: () => undefined },
+        ring: view,
+        settings: () => settings,
+        system,
+        transport,
+      }),
       fullDisks: { isFull: () => false },
       terms: { changes: 0, hasRecentStart: false, hasChangedWithin: () => false },
       leadership: {
@@ -303,7 +310,7 @@ export class ReplicationTestNode {
         expectsCoordinator: () => false,
         isChanging: () => this.deps.leadership.isChanging,
         isResuming: () => false,
-        timeoutMs: () => 500,
+        cutoffMs: () => system.clock.monotonicMs() - 500,
       }),
       hedge: new TimeoutQueue(system, () => 80),
       deadline: new TimeoutQueue(system, () => 500),
@@ -407,6 +414,8 @@ function createTransport(harness: ReplicationHarness, node: ReplicationTestNode)
     failPendingCalls: () => undefined,
     isConnected: (peer) => !isUnreachable(peer),
     sendHeartbeat: () => undefined,
+    announceBusy: () => undefined,
+    busy: new BusyPeriods(),
     redial: () => undefined,
     linkCounts: () => ({ open: 0, plaintext: 0, renewing: 0 }),
     sent: { frames: 0, messages: 0 },

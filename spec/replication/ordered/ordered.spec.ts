@@ -9,7 +9,6 @@ import {
   encodeOrderedResponse,
 } from '../../../lib/replication/ordered/ordered-messages.ts';
 import { ReceiptLog } from '../../../lib/replication/ordered/receipt-log.ts';
-import { SilenceCore, silenceTickMs } from '../../../lib/replication/ordered/silence-core.ts';
 import { root } from '../../support/root.ts';
 import { sampleMessages, sampleProposal, sampleReceipts, sampleResponses } from './samples.ts';
 
@@ -45,21 +44,5 @@ describe('ReceiptLog', () => {
     log.add(Buffer.alloc(14 * 5000), 20);
     expect(log.find([id], 0)).to.have.length(0);
     expect(log.completeSinceMs).to.equal(10);
-  });
-});
-
-describe('SilenceCore', () => {
-  it('gives a peer more time after a long gap, until it has been steady again', () => {
-    const peer = new SilenceCore(200);
-    let received = 0;
-    const measure = () => {
-      peer.tick(++received, false);
-      let ms = 0;
-      for (; !peer.isSilent; ms += silenceTickMs) peer.tick(received, false);
-      return ms;
-    };
-    expect([measure(), measure()]).to.deep.equal([200, 300]);
-    for (let tick = 0; tick < 500; tick += 1) peer.tick(++received, false);
-    expect(measure()).to.equal(200);
   });
 });

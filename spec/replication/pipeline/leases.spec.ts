@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { peerErrorTexts } from '../../../lib/base/error-codes.ts';
 import { Deferred } from '../../../lib/base/maybe-promise.ts';
 import { InFlight } from '../../../lib/cluster/leadership/in-flight.ts';
+import { BusyPeriods } from '../../../lib/cluster/transport/busy-periods.ts';
 import type { PeerRequestHandler } from '../../../lib/cluster/transport/transport.ts';
 import {
   encodeLeaseId,
@@ -20,13 +21,14 @@ import { ManualTime } from '../../support/manual-time.ts';
 import { ReplicationHarness } from '../coordinator/replication-harness.ts';
 
 const settings = () => ({ timeoutMs: 5000 });
+const idle = { busy: new BusyPeriods() };
 const recordKey = new KeyLocator(Buffer.alloc(16)).locate(0, Buffer.from('key'));
 
 describe('a granted lease', () => {
   it('lasts while the holder renews it, and expires soon after renewals stop', async () => {
     const locks = new LockTable();
     const time = new ManualTime();
-    const deps = { system: time.system(), settings, inFlight: new InFlight() };
+    const deps = { system: time.system(), settings, inFlight: new InFlight(), transport: idle };
     const grantor = new LeaseGrantor(deps, locks);
     await grantor.grant('n2', 1, [recordKey]);
     let isFree = false;
@@ -47,7 +49,7 @@ describe('a granted lease', () => {
   it('is reclaimed early when the holder goes down, but not while the holder could still use it', async () => {
     const locks = new LockTable();
     const time = new ManualTime();
-    const deps = { system: time.system(), settings, inFlight: new InFlight() };
+    const deps = { system: time.system(), settings, inFlight: new InFlight(), transport: idle };
     const grantor = new LeaseGrantor(deps, locks);
     await grantor.grant('n2', 1, [recordKey]);
     let isFree = false;
@@ -66,7 +68,7 @@ describe('a granted lease', () => {
   it('is released only after all commits made under it are applied', async () => {
     const locks = new LockTable();
     const system = new ManualTime().system();
-    const deps = { system, settings, inFlight: new InFlight() };
+    const deps = { system, settings, inFlight: new InFlight(), transport: idle };
     const grantor = new LeaseGrantor(deps, locks);
     await grantor.grant('n2', 1, [recordKey]);
     const [first, second] = [new Deferred<void>(), new Deferred<void>()];
@@ -95,6 +97,7 @@ describe('a granted lease', () => {
       ring: { version: 1, numberOf: () => 1, coordinatorOf: () => 0 },
       replica: { staging: { settled: () => undefined } },
       transport: {
+        ...idle,
         handle: (kind: number, handler: PeerRequestHandler) => handlers.set(kind, handler),
       },
     } as unknown as ConstructorParameters<typeof TransactionService>[0];
@@ -146,7 +149,7 @@ describe('an acquired lease', () => {
       call: (_: string, kind: number) => {
         sent.push(kind);
         const response = new Deferred<Buffer>();
-        response.resolve(encodeLeaseResponse(0));
+        response.resolve(encodeLeaseResponse({ waitedMs: 0, extraMs: 0 }));
         return response;
       },
       flush: () => void sent.push('flush'),

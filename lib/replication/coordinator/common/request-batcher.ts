@@ -100,8 +100,10 @@ class RequestBatch implements BatchTarget, OutboxMessage, TimeoutListener {
   }
 
   onTimeout(): void {
-    const { ring, hedge } = this.#deps;
-    if (!ring.isOverdue(this.member, this.#elapsedMs())) this.#hedgeWait = hedge.add(this);
+    const { hedge, ring, system, transport } = this.#deps;
+    // While this node is busy, the delay is probably its own, and hedging would only add work.
+    const waitedMs = transport.busy.unannouncedMs(this.atMs, system.clock.monotonicMs());
+    if (waitedMs === 0 || !ring.isOverdue(this.member, waitedMs)) this.#hedgeWait = hedge.add(this);
     else for (const request of this.#requests) request.onSlow(this);
   }
 

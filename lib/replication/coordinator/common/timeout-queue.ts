@@ -4,7 +4,9 @@
  * precision of the shared timer. A cancelled entry is unlinked immediately, so that it is garbage
  * collected in the young generation.
  */
+
 import type { System } from '../../../base/runtime/interfaces.ts';
+import type { BusyPeriods } from '../../../cluster/transport/busy-periods.ts';
 
 /** Receives the callback when a `TimeoutQueue` entry expires. */
 export interface TimeoutListener {
@@ -54,11 +56,14 @@ const tickMs = 10;
 export class TimeoutQueue {
   readonly #system: System;
   readonly #delayMs: () => number;
+  readonly #busy: Pick<BusyPeriods, 'cutoffMs'> | undefined;
   /** The sentinel between the last entry and the first. */
   readonly #sentinel = new TimeoutEntry(Number.POSITIVE_INFINITY, undefined);
   #ticking = false;
 
-  constructor(system: System, delayMs: () => number) {
+  /** With `busy`, timeouts are postponed while a member has announced long work. */
+  constructor(system: System, delayMs: () => number, busy?: Pick<BusyPeriods, 'cutoffMs'>) {
+    this.#busy = busy;
     this.#system = system;
     this.#delayMs = delayMs;
   }
@@ -83,7 +88,8 @@ export class TimeoutQueue {
 
   #fireExpired(): void {
     const nowMs = this.#system.clock.monotonicMs();
-    for (let due = this.#sentinel.next; due.dueAtMs <= nowMs; due = this.#sentinel.next) {
+    const cutoffMs = this.#busy?.cutoffMs(nowMs) ?? nowMs;
+    for (let due = this.#sentinel.next; due.dueAtMs <= cutoffMs; due = this.#sentinel.next) {
       due.cancel();
       due.listener?.onTimeout(due);
     }

@@ -56,6 +56,7 @@ export function nodeTable({ report, traffic }: ConsoleState): Content {
   ];
   if (report.nodes.some(({ vitals }) => vitals?.elections)) {
     columns.push(
+      ['Term', 'number', ({ vitals }) => formatCount(vitals?.term)],
       ['Elections', 'number', ({ vitals }) => formatCount(vitals?.elections)],
       ['Incomplete', 'number', ({ vitals }) => formatCount(vitals?.incompleteLoads)],
     );

@@ -12,12 +12,14 @@
  * - A synchronous read of cached data takes 3 us, a third of an asynchronous read, but on a cold
  *   disk it blocks the whole node. The average read latency determines which kind is used.
  */
+
 import { join } from 'node:path';
 import { ClassicLevel } from 'classic-level';
 import { emptyBytes } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
 import { type MaybePromise, noop } from '../../../base/maybe-promise.ts';
 import { type System, sleepFor } from '../../../base/runtime/interfaces.ts';
+import { yieldToEventLoop } from '../../../base/runtime/time-slicing.ts';
 import { familyRange } from '../keys.ts';
 import { shutdownMarkerFileName, unverifiedMarkerFileName } from '../shutdown-marker.ts';
 import type {
@@ -205,6 +207,8 @@ export class LevelStorage implements StorageEngine {
       const batch = this.#requireOpen().batch();
       let bytes = 0;
       for (const { key, row } of changes) {
+        if (batch.length > 0 && batch.length % changesPerSlice === 0)
+          await yieldToEventLoop(this.#system.timers);
         if (row === undefined) batch.del(key);
         else batch.put(key, toLevelValue(row));
         bytes += key.length + (row === undefined ? 0 : row.length);
@@ -401,6 +405,8 @@ export class LevelStorage implements StorageEngine {
   }
 }
 
+/** The batch of a large transaction is built in slices, so that requests can run in between. */
+const changesPerSlice = 10_000;
 const emptyKey = Buffer.of(0);
 const lastKey = Buffer.of(255);
 

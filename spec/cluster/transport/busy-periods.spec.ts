@@ -1,0 +1,45 @@
+import { expect } from 'chai';
+import {
+  BusyPeriods,
+  estimateWorkMs,
+  maxBusyMs,
+} from '../../../lib/cluster/transport/busy-periods.ts';
+
+describe('BusyPeriods', () => {
+  it('announces only long work, and never more than the limit', () => {
+    expect([1000, 100_000, 1e9].map((items) => estimateWorkMs(items))).to.deep.equal([
+      0,
+      5000,
+      maxBusyMs,
+    ]);
+    expect(estimateWorkMs(1, 100e6)).to.equal(10_001);
+  });
+
+  it('excuses a stall only within the announced time', () => {
+    const busy = new BusyPeriods();
+    busy.addOwn(1000, 2000);
+    expect(busy.unannouncedMs(990, 2900)).to.equal(10);
+    expect(busy.unannouncedMs(100, 1500)).to.equal(900);
+    expect(busy.unannouncedMs(1500, 3800)).to.equal(800);
+    expect(busy.unannouncedMs(4000, 4700)).to.equal(700);
+  });
+
+  it('postpones deadlines by a bounded time, until the backlog has had time to clear', () => {
+    const busy = new BusyPeriods();
+    expect(busy.cutoffMs(50_000)).to.equal(50_000);
+    busy.addPeer('a', 50_000, 1000);
+    expect(busy.cutoffMs(52_500)).to.equal(52_500 - maxBusyMs);
+    expect(busy.cutoffMs(53_000)).to.equal(53_000);
+  });
+
+  it('stops excusing a peer whose link is lost, or whose announcement exceeds the limit', () => {
+    const busy = new BusyPeriods();
+    busy.addPeer('a', 0, 2 ** 32 - 1);
+    expect([maxBusyMs - 1, maxBusyMs].map((ms) => busy.isBusy('a', ms))).to.deep.equal([
+      true,
+      false,
+    ]);
+    busy.removePeer('a');
+    expect(busy.isBusy('a', 1)).to.equal(false);
+  });
+});
