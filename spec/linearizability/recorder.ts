@@ -8,7 +8,8 @@ export interface Connection {
 }
 
 /** Errors which guarantee that the command was not executed. */
-export const refusalPattern = /^-(UNAVAILABLE|CLUSTERDOWN|MISCONF|LOADING|TRYAGAIN|BUSY)\b/;
+export const refusalPattern =
+  /^-(EXECABORT .*because of: )?(UNAVAILABLE|CLUSTERDOWN|MISCONF|LOADING|TRYAGAIN|BUSY)\b/;
 const uncertainPattern = /^-(UNCERTAIN|ERR internal error)/;
 
 type Invocation = Pick<Operation, 'client' | 'node' | 'words' | 'queue' | 'watched'>;

@@ -2,8 +2,10 @@
  * Messages for acquiring leadership and stepping down (see `leadership.ts`). A node broadcasts its
  * term and retries until every live member has replied.
  */
+
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
+import { ownedCopy } from '../../base/bytes.ts';
 import { type System, sleepFor } from '../../base/runtime/interfaces.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import { nodeIdBytes } from '../membership/identity.ts';
@@ -56,7 +58,7 @@ async function sendWithRetries(
   for (let timeoutMs = minTimeoutMs; isUp(id); timeoutMs = Math.min(2 * timeoutMs, maxTimeoutMs)) {
     if (system.clock.monotonicMs() >= endAtMs) return;
     try {
-      onReply(id, Buffer.from(await transport.call(id, kind, body, timeoutMs)));
+      onReply(id, await transport.call(id, kind, body, timeoutMs).then(ownedCopy));
       return;
     } catch (error) {
       if (!(error instanceof PeerError)) throw error;

@@ -209,6 +209,12 @@ export class Dialler implements LinkOwner {
     this.#backoffMs = minBackoffMs;
     this.#readyAtMs = this.#deps.context.system.clock.monotonicMs();
     this.#isPinged = false;
+    // The age of a queued request must include its wait (see `PeerRequest.ageMs`).
+    if (unsent !== undefined && this.#link !== undefined)
+      this.#link.token = Math.max(
+        0,
+        this.#link.token - Math.ceil(this.#readyAtMs - unsent.sinceMs),
+      );
     this.#deps.onReady(this);
     unsent?.send((kind, body, deadlineAtMs, onPart) => this.call(kind, body, deadlineAtMs, onPart));
   }
@@ -258,8 +264,8 @@ export class Dialler implements LinkOwner {
 
   /** Reconnects immediately, because a broken link does not mean that the peer is down. */
   #dialAgain(): void {
-    this.#unsent = new UnsentCalls();
-    const { timers } = this.#deps.context.system;
+    const { clock, timers } = this.#deps.context.system;
+    this.#unsent = new UnsentCalls(clock.monotonicMs());
     this.#redialTimeout = timers.after(redialMs, () => this.#giveUpRedial());
     this.#onLinkLost();
     if (this.#state === 'waiting') this.#dial();

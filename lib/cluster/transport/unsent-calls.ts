@@ -15,7 +15,13 @@ interface UnsentCall {
 }
 
 export class UnsentCalls {
+  /** The monotonic time at which the link broke. */
+  readonly sinceMs: number;
   #calls: UnsentCall[] = [];
+
+  constructor(sinceMs: number) {
+    this.sinceMs = sinceMs;
+  }
 
   add(
     kind: number,

@@ -55,6 +55,9 @@ export interface HeldProposal extends ReportedProposal {
 const ok: OrderedResponse = { status: 'ok' };
 const toOk = (): OrderedResponse => ok;
 
+/** A message's age omits the time between its encoding and the end of that tick. */
+const lookBackMarginMs = 2000;
+
 export class Acceptor {
   readonly core: AcceptorCore;
   readonly held: Map<number, HeldProposal> = new Map();
@@ -112,7 +115,9 @@ export class Acceptor {
     const nowMs = this.#deps.clock.monotonicMs();
     for (const slot of retriedSlots) this.#retriedAtMs.set(slot, nowMs);
     const reserved = this.#deps.log.reserve(claim.ballots.reduce((a, b) => Math.max(a, b), 0));
-    return andThen(reserved, () => this.#vote(request, nowMs - ageMs - lookBackMs));
+    return andThen(reserved, () =>
+      this.#vote(request, nowMs - ageMs - lookBackMs - lookBackMarginMs),
+    );
   }
 
   #vote({ claim, lookUps }: Prepare, sinceMs: number): Vote {

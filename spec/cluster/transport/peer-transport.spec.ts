@@ -113,6 +113,22 @@ describe('peer links under faults', () => {
     expect(events).to.deep.equal(['lost', 'back']);
   });
 
+  it('includes the wait for a reconnect in the age of a request', async () => {
+    const [a, b] = await pair();
+    let sentAtMs = Number.POSITIVE_INFINITY;
+    b.transport.handle(2, ({ ageMs }) => {
+      sentAtMs = harness.time.nowMs - ageMs;
+      return Buffer.alloc(0);
+    });
+    await harness.time.advance(1000);
+    const inFlight = a.failure(b, 1);
+    harness.network.reset(hostOf(0), hostOf(1));
+    await harness.run(inFlight);
+    const calledAtMs = harness.time.nowMs;
+    await harness.run(a.request(b, '', 2));
+    expect(sentAtMs).to.be.at.most(calledAtMs);
+  });
+
   it('promptly fails queued calls as unreachable when the peer process has exited', async () => {
     const [a, b] = await pair();
     let isUnreachable = false;
