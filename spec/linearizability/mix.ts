@@ -14,7 +14,6 @@ export interface Request {
 interface CommandInputs {
   readonly random: SeededRandom;
   readonly key: string;
-  /** A second key in the same slot. */
   readonly other: string;
   /** A numeric value that is unique within the history. */
   readonly value: string;
@@ -192,11 +191,11 @@ export class RequestMix {
   readonly #watching: number;
   #values = 0;
 
-  /** `group` is the hash tag that separates this history's keys from those of other histories. */
-  constructor(random: SeededRandom, name: MixName, group: string) {
+  /** `group` separates this history's keys from those of other histories. */
+  constructor(random: SeededRandom, name: MixName, group: string, isTagged = true) {
     const { always, some, transactions = 0, watching = 0 }: Mix = mixes[name];
     this.#random = random;
-    this.#keys = [`{${group}}a`, `{${group}}b`];
+    this.#keys = isTagged ? [`{${group}}a`, `{${group}}b`] : [`${group}a`, `b${group}`];
     const chosen = random.shuffled(some).slice(0, random.between(1, 4));
     this.#kinds = [...always, ...always, ...chosen];
     this.#transactions = transactions;

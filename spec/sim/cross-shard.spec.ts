@@ -13,14 +13,20 @@ describe('cross-shard commands', () => {
   const sorted = async (...words: readonly (string | number)[]): Promise<unknown> =>
     ((await run(...words)) as readonly string[]).toSorted();
 
+  const haveCommonOwner = async (keys: readonly string[]): Promise<boolean> => {
+    const lists: string[][] = [];
+    for (const key of keys) lists.push((await run('DYN.RING', 'OWNERS', key)) as string[]);
+    const [first = [], ...others] = lists;
+    return first.some((owner) => others.every((owners) => owners.includes(owner)));
+  };
+
   before(async () => {
     ring = await new SimRing(61, { nodes: 7 }).bootstrap();
     for (const [at, name] of names.entries()) {
       await run('SADD', `${name}:set`, 'all', `own${at}`);
       await run('ZADD', `${name}:board`, 1, 'all', at, `own${at}`);
     }
-    expect(await run('EVAL', 'return 1', names.length, ...all('set'))).to.match(/^-CROSSSLOT/);
-    expect(await run('EVAL', 'return 1', names.length, ...all('board'))).to.match(/^-CROSSSLOT/);
+    for (const kind of ['set', 'board']) expect(await haveCommonOwner(all(kind))).to.equal(false);
   });
 
   it('computes set intersections, unions and differences across shards', async () => {
@@ -83,7 +89,7 @@ describe('cross-shard commands', () => {
     }
   });
 
-  it('serves DUMP and RESTORE on a context-tracking connection, and runs or refuses RENAME', async () => {
+  it('serves DUMP, RESTORE and RENAME on a context-tracking connection', async () => {
     const dump = Buffer.from(`${await run('DUMP', 'cart:set')}`, 'latin1');
     for (const node of ring.present) {
       const connection = ring.connect(node);
@@ -91,13 +97,11 @@ describe('cross-shard commands', () => {
       await send('DYN.CONTEXT', 'TRACK', 'ON');
       expect(await send('DUMP', 'cart:set')).to.equal(dump.toString('latin1'));
       expect(await send('RESTORE', '{copy}', 0, dump, 'REPLACE')).to.equal('+OK');
-      expect(await send('RENAME', '{copy}', '{copy}2')).to.match(
-        /^\+OK|^-ERR with DYN.CONTEXT TRACK on/,
-      );
+      expect(await send('RENAME', '{copy}', '{copy}2')).to.equal('+OK');
     }
   });
 
-  it('stores a cross-shard union or intersection unless the destination is also a source', async () => {
+  it('stores a cross-shard union or intersection', async () => {
     for (let at = 0; at < 7; at += 1) {
       const [set, board] = [`set${at}`, `board${at}`];
       await run('SET', set, 'old');
@@ -112,18 +116,16 @@ describe('cross-shard commands', () => {
       expect(await run('ZCOUNT', board, 3.5, 3.5)).to.equal(1);
       expect(await run('ZCOUNT', board, 7.5, 7.5)).to.equal(1);
     }
-    // A concurrent addition to the destination would be lost, so the command is refused.
-    const refused = await run('SUNIONSTORE', 'cart:set', ...all('set'));
-    expect(refused).to.match(/^-CROSSSLOT .*use the same {hash tag}/);
-    expect(await run('SCARD', 'cart:set')).to.equal(2);
+    expect(await run('SADD', 'set0', 'kept')).to.equal(1);
+    expect(await run('SUNIONSTORE', 'set0', 'set0', ...all('set'))).to.equal(8);
   });
 
-  it('runs BITOP across shards unless the destination is also a source', async () => {
+  it('runs BITOP across shards', async () => {
     for (const [at, key] of all('bits').entries()) await run('SETBIT', key, at, 1);
     expect(await run('BITOP', 'OR', 'any', ...all('bits'))).to.equal(1);
     expect(await run('BITCOUNT', 'any')).to.equal(names.length);
-    expect(await run('BITOP', 'OR', 'cart:bits', ...all('bits'))).to.match(/^-CROSSSLOT/);
-    expect(await run('BITCOUNT', 'cart:bits')).to.equal(1);
+    expect(await run('BITOP', 'OR', 'cart:bits', ...all('bits'))).to.equal(1);
+    expect(await run('BITCOUNT', 'cart:bits')).to.equal(names.length);
   });
 
   it('runs XREAD and XREADGROUP across shards', async () => {
@@ -140,11 +142,8 @@ describe('cross-shard commands', () => {
     expect(await run(...read, ...fresh)).to.equal('*nil');
     for (const key of all('log')) await run('XADD', key, '2-1', 'from', key);
     await run('DEL', `${names[1]}:log`);
-    expect(
-      await run(...read, ...fresh),
-      'a deleted stream does not hide the others',
-    ).to.have.length(5);
     expect(await run(...read, ...fresh)).to.match(/^-NOGROUP/);
+    expect(await run('XPENDING', 'cart:log', 'team'), 'nothing was delivered').to.include(1);
   });
 
   it('pops from the first non-empty key across shards', async () => {
@@ -161,26 +160,21 @@ describe('cross-shard commands', () => {
     expect(next).to.have.nested.property('[1][0][0]', 'b');
   });
 
-  it('serves hash commands at any node while tracking contexts, but scripts only at owners', async () => {
+  it('serves hash commands and scripts at any node while tracking contexts', async () => {
     const session = ring.session(1);
     const send = (...words: readonly (string | number)[]): Promise<unknown> =>
       ring.time.run(ring.begin(1, session, ...words));
     await send('DYN.CONTEXT', 'TRACK', 'ON');
-    const scripts = new Set<unknown>();
     for (const key of all('tracked')) {
       expect(await send('HSET', key, 'field', 'value'), key).to.equal(1);
       expect(await send('HVALS', key), key).to.deep.equal(['value']);
-      scripts.add(await send('EVAL', 'return 1', 1, key));
+      expect(await send('EVAL', "return redis.call('HLEN', KEYS[1])", 1, key), key).to.equal(1);
     }
-    expect([...scripts]).to.have.members([
-      1,
-      '-ERR with DYN.CONTEXT TRACK on, this command must be sent to an owner of its keys',
-    ]);
   });
 
   it('moves list items between keys that have no common owner', async () => {
     let to = 'done';
-    while ((await run('EVAL', 'return 1', 2, 'wait', to)) === 1) to = `${to}:`;
+    while (await haveCommonOwner(['wait', to])) to = `${to}:`;
     await run('RPUSH', 'wait', 'a', 'b');
     expect(await run('LMOVE', 'wait', to, 'LEFT', 'RIGHT')).to.equal('a');
     expect(await run('BLMOVE', 'wait', to, 'LEFT', 'LEFT', 1)).to.equal('b');

@@ -45,7 +45,7 @@ async function connectAndPopulate(ring: SimRing, node: number): Promise<SimConne
 describe('grammar-generated commands on a seven-node ring', () => {
   const node = fc.nat(nodes - 1);
 
-  it('produce the same replies and data as on a single node, or fail with CROSSSLOT', async () => {
+  it('produce the same replies and data as on a single node', async () => {
     const ring = await new SimRing(64, { nodes }).bootstrap();
     const single = await new SimRing(65, { nodes: 1 }).bootstrap();
     const property = async (lines: readonly string[], at: number): Promise<void> => {
@@ -55,7 +55,6 @@ describe('grammar-generated commands on a seven-node ring', () => {
       ];
       for (const line of [...lines, ...linesOf(readAllKeysScript)]) {
         const reply = await send(ring, client, line);
-        if (`${[reply]}`.startsWith('-CROSSSLOT')) continue;
         expect(reply, line).to.deep.equal(await send(single, other, line));
       }
     };

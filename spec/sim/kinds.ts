@@ -5,6 +5,7 @@ import { simulateBootstrap } from './bootstrap.ts';
 import { simulateCarts } from './carts.ts';
 import { simulateConsensus } from './consensus.ts';
 import { simulateCounters } from './counters.ts';
+import { simulateCrossGroup } from './cross-group.ts';
 import { simulateDatabases } from './databases.ts';
 import { simulateHandovers } from './handovers.ts';
 import { simulateImports } from './imports.ts';
@@ -41,6 +42,7 @@ const workloads = {
   carts: simulateCarts,
   consensus: simulateConsensus,
   counters: simulateCounters,
+  'cross-group': simulateCrossGroup,
   databases: simulateDatabases,
   failovers: (seed: number) => simulateLinear(createFailoverPlan(seed)),
   fencing: (seed: number) => simulateLinear(createFencingPlan(seed)),

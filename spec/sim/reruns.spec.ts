@@ -196,16 +196,16 @@ describe('a script that removes the first field of a hash and then accesses an u
   });
 });
 
-describe('a script that accesses a different key on every run', () => {
-  it('fails with TRYAGAIN, writes nothing and does not affect other pipelined scripts', async () => {
+describe('a script that derives a key name from the time', () => {
+  it('sees the same time when it runs again to lock that key', async () => {
     const ring = await new SimRing(77, { nodes: 3 }).bootstrap();
     await ring.run(0, 'SET', 'lock', 1, 'PX', 10_000_000);
     const source = `redis.call('INCR', KEYS[1])
       return redis.call('INCR', 'at:' .. redis.call('PTTL', KEYS[1]))`;
     const counts = ['EVAL', "return redis.call('INCR', KEYS[1])", 1, 'lock'];
     const replies = await pipeline(ring, 0, [counts, counts, ['EVAL', source, 1, 'lock'], counts]);
-    expect(replies.join()).to.match(/^2,3,-TRYAGAIN .*,4$/);
-    expect(await ring.run(0, 'KEYS', '*')).to.deep.equal(['lock']);
+    expect(replies.join()).to.equal('2,3,1,5');
+    expect(await ring.run(0, 'KEYS', 'at:*')).to.have.length(1);
   });
 });
 

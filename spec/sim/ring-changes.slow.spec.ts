@@ -179,25 +179,6 @@ describe('ring changes', () => {
     }
   });
 
-  it('does not warn about having more than N members during a node replacement', async () => {
-    const ring = await new SimRing(32, { nodes: 3, machines: 4 }).bootstrap();
-    ring.crash(0, 'process');
-    ring.leave(0);
-    void ring.join(3, [1], 'n1');
-    await awaitLayout(ring, 2);
-    expect(ring.trace.lines.join('\n')).to.not.match(/more members than replicas/);
-  });
-
-  it('warns about hash tags only once the ring has more than N members', async () => {
-    const ring = await new SimRing(33, { nodes: 1, machines: 4 }).bootstrap();
-    for (const node of [1, 2, 3]) {
-      expect(ring.trace.lines.join('\n')).to.not.match(/more members than replicas/);
-      void ring.join(node, [0]);
-      await awaitLayout(ring, node + 1);
-    }
-    expect(ring.trace.lines.join('\n')).to.match(/more members than replicas/);
-  });
-
   it('adopts a layout even if the first attempt to store it fails', async () => {
     const ring = await new SimRing(28, { nodes: 3 }).bootstrap();
     const { disk } = ring.at(1);

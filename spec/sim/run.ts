@@ -19,6 +19,7 @@
  *                    bootstrap: create a ring from partial DNS answers
  *                    databases: raise the number of databases (databases.ts)
  *                    handovers: one coordinator during a pause or restart (handovers.ts)
+ *                    cross-group: transactions on keys with no common owner (cross-group.ts)
  *                    long-work: a node is silent during announced work (long-work.ts)
  *                    restarts: rolling restarts paced by the health verdict (restarts.ts)
  *                    startups: client latency while a node starts (startups.ts)

@@ -84,7 +84,7 @@ function createStrictPlan(
 ) {
   const mix = random.pick(mixNames);
   const clients = Array.from({ length: nodes + random.below(2) }, (_, at) => at % nodes);
-  const requests = new RequestMix(random, mix, `s${seed}`);
+  const requests = new RequestMix(random, mix, `s${seed}`, seed % 3 === 0);
   const endMs = Math.max(...actions.map(({ atMs, forMs }) => atMs + forMs)) + 400;
   const lastMs = random.chance(0.2) ? endMs + reconnectMs : endMs;
   const edges = actions.flatMap(({ atMs, forMs }) => [atMs, atMs + forMs]);

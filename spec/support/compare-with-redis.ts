@@ -3,9 +3,11 @@
  * using scripted and random command sequences in RESP2 and RESP3. Each expected difference needs a
  * reason, and the test fails if the replies turn out to match.
  */
+
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { captureKeyEvents } from './key-events.ts';
+import { useRing } from './ring-process.ts';
 import { describeIfInstalled, useRedis, useServer } from './server-process.ts';
 import { type Protocol, transcribe } from './transcript.ts';
 
@@ -35,6 +37,15 @@ function sortByChannel(messages: readonly string[]): readonly string[] {
 
 const protocols: readonly Protocol[] = [2, 3];
 
+/** `NODES=5 npx mocha FILE` runs the comparisons against one member of a ring of that size. */
+export function useComparedServer(): () => { readonly port: number } {
+  const directives = ['--enable-debug-command', 'yes'];
+  const nodes = Number(process.env['NODES'] ?? 1);
+  if (nodes === 1) return useServer(...directives);
+  const ring = useRing({ nodes, directives });
+  return () => ring().node(nodes - 1);
+}
+
 export function compareWithRedis(title: string, comparison: RedisComparison): void {
   const { scenarios, random, events, knownDifferences = new Map<string, string>() } = comparison;
   const reasonOf = (entry: string): string | undefined =>
@@ -43,7 +54,7 @@ export function compareWithRedis(title: string, comparison: RedisComparison): vo
     entries.map((entry) => reasonOf(entry) ?? entry);
 
   describeIfInstalled('redis-server', `${title} compared with redis-server`, () => {
-    const server = useServer('--enable-debug-command', 'yes');
+    const server = useComparedServer();
     const redis = useRedis();
     beforeEach(async () => {
       for (const port of [redis().port, server().port]) await transcribe(port, 2, 'FLUSHALL');

@@ -30,8 +30,9 @@ export class MemoryTransactions implements TransactionManager {
   readonly uncachedKeys = new Set<string>();
   /** Number of times a transaction body has been executed. */
   runs = 0;
-  /** Treats every transaction as cross-shard, as can happen in a ring with more than N members. */
+  /** Treats every transaction as cross-shard, as can happen during an upgrade. */
   isCrossShard = false;
+  readonly spansGroups = false;
   readonly #data: MemoryCoordinator;
   readonly #wallMs: () => number;
 
@@ -42,6 +43,10 @@ export class MemoryTransactions implements TransactionManager {
 
   nodeFor(db: number, keys: readonly Buffer[]): KeysCoordinator {
     return this.isCrossShard ? 'cross-shard' : this.#data.coordinatorOf(db, keys);
+  }
+
+  haveQuorums(): boolean {
+    return true;
   }
 
   haveCommonOwner(): boolean {
@@ -96,6 +101,8 @@ export class MemoryTransactions implements TransactionManager {
     const loaded = new Set(request.recordKeys.map(({ id }) => id));
     const source: RecordSource = {
       nowMs,
+      isRemote: () => false,
+      isLeased: () => true,
       guess: (recordKey) => createPlaceholderRecord(recordKey, nowMs),
       open: (recordKey) => {
         const { db, id, key } = recordKey;

@@ -3,17 +3,19 @@
  * compared byte for byte in RESP2 and RESP3. Known differences are listed with their reasons in
  * `known-differences.ts`, and a test fails if one of them no longer differs.
  */
+
 import { expect } from 'chai';
 import fc from 'fast-check';
+import { useComparedServer } from '../support/compare-with-redis.ts';
 import { RawClient } from '../support/raw-client.ts';
-import { describeIfInstalled, useRedis, useServer } from '../support/server-process.ts';
+import { describeIfInstalled, useRedis } from '../support/server-process.ts';
 import { type Protocol, transcribe } from '../support/transcript.ts';
 import { knownDifferences } from './known-differences.ts';
 import { randomCommands } from './random-commands.ts';
 import { rawProtocolInputs, scenarios } from './scenarios.ts';
 
 describeIfInstalled('redis-server', 'Redynamo compared with redis-server', () => {
-  const server = useServer('--enable-debug-command', 'yes');
+  const server = useComparedServer();
   const redis = useRedis();
   beforeEach(async () => {
     for (const port of [redis().port, server().port]) await transcribe(port, 2, 'FLUSHALL');

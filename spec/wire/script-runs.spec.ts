@@ -50,7 +50,7 @@ describe('a pipelined script in a ring', () => {
   const ring = useRing({ nodes: 4, directives });
   const count = "return redis.call('incr', KEYS[1])";
   const failures = {
-    CROSSSLOT: "for i = 1, 100 do redis.call('get', i) end",
+    'an error': "for i = 1, 100 do redis.call('get', i) end error('an error')",
     'stack overflow': "redis.call('flushdb') local function f() return 1 + f() end f()",
   };
   for (const [text, failing] of Object.entries(failures)) {

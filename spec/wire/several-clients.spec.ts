@@ -3,11 +3,13 @@
  * track the keys they read (CLIENT TRACKING), and modify the keys that others are blocked on or
  * tracking.
  */
+
 import { expect } from 'chai';
 import fc from 'fast-check';
+import { useComparedServer } from '../support/compare-with-redis.ts';
 import { encodeRequest, RawClient } from '../support/raw-client.ts';
 import { splitFrames } from '../support/resp-frames.ts';
-import { describeIfInstalled, useRedis, useServer } from '../support/server-process.ts';
+import { describeIfInstalled, useRedis } from '../support/server-process.ts';
 import { arbitraryCommand } from './random-commands.ts';
 
 const key = fc.constantFrom('a', 'b', 'c');
@@ -147,7 +149,7 @@ class ClientGroup {
 }
 
 describeIfInstalled('redis-server', 'Several clients', () => {
-  const server = useServer();
+  const server = useComparedServer();
   const redis = useRedis();
 
   it('receive the same replies, wakeups and invalidations as on redis-server', async () => {

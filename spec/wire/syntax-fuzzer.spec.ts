@@ -2,9 +2,11 @@
  * Fuzzes the data commands with requests generated from their syntax and compares the replies with
  * redis-server.
  */
+
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { describeIfInstalled, useRedis, useServer } from '../support/server-process.ts';
+import { useComparedServer } from '../support/compare-with-redis.ts';
+import { describeIfInstalled, useRedis } from '../support/server-process.ts';
 import { type Protocol, transcribe } from '../support/transcript.ts';
 import { createKeysScript, randomCommandsFromSyntax, readAllKeysScript } from './syntax-fuzzer.ts';
 
@@ -28,7 +30,7 @@ function isKnownDifference(theirs: string, ours: string): boolean {
 }
 
 describeIfInstalled('redis-server', 'Requests generated from the command syntax', () => {
-  const server = useServer();
+  const server = useComparedServer();
   const redis = useRedis();
 
   it('produce the same replies and final data as on redis-server', async () => {

@@ -1,10 +1,12 @@
 /** Checks that a write aborts a WATCH exactly when it does so in redis-server. */
+
 import { expect } from 'chai';
 import { Redis, ReplyError } from 'ioredis';
 import { commandTable } from '../../lib/commands/dispatch/table.ts';
 import { splitInline } from '../../lib/redis/resp/inline.ts';
+import { useComparedServer } from '../support/compare-with-redis.ts';
 import { useRing } from '../support/ring-process.ts';
-import { describeIfInstalled, useRedis, useServer } from '../support/server-process.ts';
+import { describeIfInstalled, useRedis } from '../support/server-process.ts';
 
 const future = 4_000_000_000;
 const generic = `RENAME $k $k | RENAMENX $k $k | RENAME $none $k | COPY $k $k | COPY $k $new
@@ -141,7 +143,7 @@ async function findAborting(
 
 describeIfInstalled('redis-server', 'WATCH compared with redis-server', () => {
   const redis = useRedis();
-  const server = useServer();
+  const server = useComparedServer();
   const ring = useRing({ nodes: 3, directives: ['--request-timeout-ms', '10000'] });
   const targets = { 'one node': () => [server()], 'a ring': () => ring().nodes };
 

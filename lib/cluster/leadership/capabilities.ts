@@ -59,6 +59,7 @@ const capabilityNames = [
   'counters',
   'operator-tools',
   'ordered-commit',
+  'cross-group',
 ] as const;
 export type Capability = (typeof capabilityNames)[number];
 

@@ -1,7 +1,6 @@
 /**
- * Runs multi-key collection commands when no single node owns all the keys, which can happen in a
- * ring with more than N nodes. Keys are processed one at a time, each on one of its owners. The
- * command is not atomic: other clients' writes may interleave.
+ * Runs multi-key collection commands one key at a time. Inside a cross-group transaction that is
+ * atomic. Outside, as the fallback of `atomicHandler`, other clients' writes may interleave.
  */
 
 import { emptyBytes } from '../../base/bytes.ts';
@@ -14,6 +13,7 @@ import type { KeyEvent } from '../notifications/notifier.ts';
 import { RelayedError } from '../protocol/errors.ts';
 import { contextInTransaction, submitTransaction } from '../transactions/atomic-handler.ts';
 import { createCrossShardRejection, noCommonOwnerError } from '../transactions/cross-shard.ts';
+import { anyKeyIsRemote, runSubcommand } from '../transactions/key-operations.ts';
 import { atomicOnKeys, checkCopyLimit, storeElements } from './elements.ts';
 
 type Keys = (args: readonly Buffer[]) => readonly Buffer[];
@@ -32,7 +32,16 @@ export function popFirstNonEmptyHandler(
   forSingleKey: SingleKeyRewriter,
 ): Handler {
   const popSingleKey = atomicOnKeys(keysOf, pop);
-  return atomicOnKeys(keysOf, pop, async (call, args) => {
+  const popFirst: Handler = (call, args) => {
+    const keys = keysOf(args);
+    if (!anyKeyIsRemote(call, keys)) return pop(call, args);
+    for (const at of keys.keys()) {
+      const reply = runSubcommand(call, forSingleKey(args, at));
+      if (!isNullReply(reply)) return reply;
+    }
+    return nullArray;
+  };
+  return atomicOnKeys(keysOf, popFirst, async (call, args) => {
     for (const at of keysOf(args).keys()) {
       const reply = await popSingleKey(call, forSingleKey(args, at));
       if (!isNullReply(reply)) return reply;

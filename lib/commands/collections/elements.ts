@@ -7,7 +7,6 @@
 import { fromMapKey, mapKey, ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { matchesScanPattern } from '../../base/glob.ts';
-import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import { Bulk, type Reply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
@@ -29,6 +28,7 @@ import {
   atomicOnlyHandler,
   currentTransaction,
 } from '../transactions/atomic-handler.ts';
+import { keyOperation } from '../transactions/key-operations.ts';
 import { mapWithHeartbeats } from './heartbeat-loops.ts';
 import { type PreparedSnapshot, shouldUseSnapshot, writeSnapshotSync } from './snapshot-writes.ts';
 
@@ -97,7 +97,7 @@ export function atomicOnFirstKey(run: Handler): Handler {
 
 /**
  * Creates a handler that runs atomically on the collections that `keysOf` returns. `crossShard` is
- * used instead if no single node owns all the keys.
+ * the fallback of `atomicHandler`.
  */
 export function atomicOnKeys(
   keysOf: (args: readonly Buffer[]) => readonly Buffer[],
@@ -186,7 +186,7 @@ export function checkCopyLimit(elements: number, limit: number = maxCopiedElemen
   );
 }
 
-type Pairs = readonly (readonly [name: string, value: string])[];
+export type Pairs = readonly (readonly [name: string, value: string])[];
 
 function checkStoreLimit(elements: Pairs): void {
   const { length } = elements;
@@ -210,9 +210,7 @@ export function copyElementsSync(
   target: KeyElements,
   source: Iterable<Element>,
 ): void {
-  const elements = mapWithHeartbeats(call, source, ({ name, value }) => [name, value] as const);
-  checkStoreLimit(elements);
-  putAll(call, to, target, elements);
+  putAll(call, to, target, pairsToStore(call, source));
 }
 
 /** Stores the result of a command such as SUNIONSTORE, after checking the size limit. */
@@ -231,12 +229,38 @@ export function replaceElements(
   kind: ElementKind,
   elements: Pairs,
   event: KeyEvent,
-): MaybePromise<number> {
-  return replaceWith(call, key, kind, event, (stored) => {
-    putAll(call, { db: call.session.db, key }, stored, elements);
-    return elements.length;
-  });
+): number {
+  return replaceOnCoordinator(call, key, kind, elements, [event.letter, event.name]);
 }
+
+const replaceOnCoordinator = keyOperation(
+  'replace',
+  (call, key, kind: ElementKind, elements: Pairs, [letter, name]: readonly [string, string]) =>
+    replaceWith(call, key, kind, { letter, name }, (stored) => {
+      putAll(call, { db: call.session.db, key }, stored, elements);
+      return elements.length;
+    }),
+);
+
+/** Returns all elements of a collection of any type. Throws if they are too many to copy. */
+export const elementsToCopy = keyOperation('elements', (call, key) =>
+  pairsToStore(call, anyElementsOf(call, key) ?? []),
+);
+
+function pairsToStore(call: CommandContext, source: Iterable<Element>): Pairs {
+  const elements = mapWithHeartbeats(call, source, ({ name, value }) => [name, value] as const);
+  checkStoreLimit(elements);
+  return elements;
+}
+
+/** Inserts the elements into a key that has just been deleted. */
+export const fillCollection = keyOperation(
+  'fill',
+  (call, key, kind: ElementKind, elements: Pairs) => {
+    putAll(call, { db: call.session.db, key }, elementsAt(call, key, kind), elements);
+    return null;
+  },
+);
 
 /**
  * Like `replaceElements`, for a snapshot whose chunks are already stored. If the key was written
@@ -247,7 +271,7 @@ export function replaceWithSnapshot(
   key: Buffer,
   { kind, dot, elements }: PreparedSnapshot,
   event: KeyEvent,
-): MaybePromise<number> {
+): number {
   return replaceWith(call, key, kind, event, (stored) => {
     if (!stored.fill(dot, elements))
       copyElementsSync(call, { db: call.session.db, key }, stored, elements);
@@ -262,16 +286,15 @@ function replaceWith(
   kind: ElementKind,
   event: KeyEvent,
   put: (stored: KeyElements) => number,
-): MaybePromise<number> {
-  const removed = currentTransaction(call).coordinator.update(call.session.db, key, {
-    kind: 'delete',
-  });
-  return andThen(removed, ({ applied: existed }) => {
-    const count = put(elementsToChange(call, key, kind));
-    if (count > 0) publishEvents(call, key, existed ? [event] : [keyEvents.new, event]);
-    else if (existed) publishEvents(call, key, [keyEvents.del]);
-    return count;
-  });
+): number {
+  const txn = currentTransaction(call);
+  const { applied: existed } = txn.once(() =>
+    txn.coordinator.update(call.session.db, key, { kind: 'delete' }),
+  );
+  const count = put(elementsToChange(call, key, kind));
+  if (count > 0) publishEvents(call, key, existed ? [event] : [keyEvents.new, event]);
+  else if (existed) publishEvents(call, key, [keyEvents.del]);
+  return count;
 }
 
 function publishEvents(call: CommandContext, key: Buffer, events: readonly KeyEvent[]): void {

@@ -1,27 +1,26 @@
 /**
- * Fetches the source keys of SINTER, ZDIFF and similar commands from their owners when no single
- * node owns them all. An intersection is a subset of its smallest source, and a difference is a
+ * Fetches the source keys of SINTER, ZDIFF and similar commands from their owners when this node
+ * does not own them all. An intersection is a subset of its smallest source, and a difference is a
  * subset of its first. Much larger sources are therefore probed for those candidates instead of
  * being transferred in full.
  */
+
 import { assert } from '../../base/assert.ts';
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
-import { hasCode } from '../../base/errors.ts';
+import { RedisError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
+import { andThen } from '../../base/maybe-promise.ts';
 import { forEachConcurrently } from '../../base/runtime/for-each-concurrently.ts';
 import { Elements } from '../../model/collections/elements.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import { encodeScore } from '../../model/collections/scores.ts';
-import {
-  Bulk,
-  DoubleReply,
-  type PairsReply,
-  type Reply,
-  type SetReply,
-} from '../../redis/resp/reply.ts';
+import { Bulk, DoubleReply, PairsReply, type Reply, SetReply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import type { CommandContext } from '../core/command.ts';
-import { atomicOnlyHandler } from '../transactions/atomic-handler.ts';
+import { collectionKindOf, peekKey } from '../keyspace/access.ts';
+import { atomicOnlyHandler, currentTransaction } from '../transactions/atomic-handler.ts';
+import { anyKeyIsRemote, runSubcommand } from '../transactions/key-operations.ts';
+import { elementsToRead } from './elements.ts';
 
 /** A read-only view of a set or sorted set, either local or fetched from another node. */
 export type SetView = Pick<KeyElements, 'get' | 'has' | 'size' | typeof Symbol.iterator>;
@@ -47,109 +46,139 @@ interface Source {
   readonly probeCommand: 'smismember' | 'zmscore';
 }
 
-export async function fetchSetSources(
+/** Inside a transaction, the result is synchronous. */
+export function fetchSetSources(
   call: CommandContext,
   keys: readonly Buffer[],
   operation: SetOperation,
   kinds: SetSourceTypes,
-): Promise<readonly SetView[]> {
-  if (operation === 'union') return mapSources(keys, (key) => fetchAll(call, key, kinds));
-  const sources = await mapSources(keys, (key) => measureSource(call, key, kinds));
-  const [candidateSource] =
-    operation === 'diff' ? sources : sources.toSorted((a, b) => a.size - b.size);
-  assert(candidateSource !== undefined, 'at least one source key is required');
-  const fetch = ({ key, size }: Source) =>
+): MaybePromise<readonly SetView[]> {
+  if (operation === 'union') return mapSources(call, keys, (key) => fetchAll(call, key, kinds));
+  const fetch = ({ key, size }: Source): MaybePromise<SetView> =>
     size === 0 ? new Elements() : fetchAll(call, key, kinds);
-  const candidates = await fetch(candidateSource);
-  return mapSources(sources, (source) => {
-    if (source === candidateSource) return candidates;
-    const isLarge = source.size > probeRatio * candidates.size;
-    return isLarge ? probe(call, source, candidates) : fetch(source);
+  const measured = mapSources(call, keys, (key) => measureSource(call, key, kinds));
+  return andThen(measured, (sources) => {
+    const [candidateSource] =
+      operation === 'diff' ? sources : sources.toSorted((a, b) => a.size - b.size);
+    assert(candidateSource !== undefined, 'at least one source key is required');
+    return andThen(fetch(candidateSource), (candidates) =>
+      mapSources(call, sources, (source) => {
+        if (source === candidateSource) return candidates;
+        const isLarge = source.size > probeRatio * candidates.size;
+        return isLarge ? probe(call, source, candidates) : fetch(source);
+      }),
+    );
   });
 }
 
-async function mapSources<T, A>(
+function mapSources<T, A>(
+  { txn }: CommandContext,
   items: readonly T[],
   get: (item: T) => MaybePromise<A>,
-): Promise<readonly A[]> {
+  concurrency = maxConcurrentSources,
+): MaybePromise<readonly A[]> {
+  if (txn !== undefined) return items.map((item) => txn.once(() => get(item)));
   const found = new Array<A>(items.length);
-  await forEachConcurrently([...items.entries()], maxConcurrentSources, async ([at, item]) => {
+  return forEachConcurrently([...items.entries()], concurrency, async ([at, item]) => {
     found[at] = await get(item);
+  }).then(() => found);
+}
+
+function measureSource(
+  call: CommandContext,
+  key: Buffer,
+  kinds: SetSourceTypes,
+): MaybePromise<Source> {
+  const measure = (isSet: boolean): MaybePromise<Source> =>
+    andThen(runOnOwner(call, isSet ? 'scard' : 'zcard', key), (size) => ({
+      key,
+      size: Number(size),
+      probeCommand: isSet ? 'smismember' : 'zmscore',
+    }));
+  if (kinds === 'sets') return measure(true);
+  return andThen(peekKey(call, key, true), (value) => measure(collectionKindOf(value) === 'set'));
+}
+
+function fetchAll(call: CommandContext, key: Buffer, kinds: SetSourceTypes): MaybePromise<SetView> {
+  if (call.txn?.isRemote(key) === false) return localSource(call, key, kinds);
+  const fetched =
+    kinds === 'sets'
+      ? runOnOwner(call, 'sunion', key)
+      : runOnOwner(call, 'zunion', key, [Buffer.from('1'), key, Buffer.from('WITHSCORES')]);
+  return andThen(fetched, (reply) => {
+    const members = new Elements();
+    const add = (name: Reply, value = ''): void => {
+      call.txn?.heartbeat();
+      members.set(memberNameOf(name), value);
+    };
+    if (reply instanceof SetReply) for (const name of reply.items) add(name);
+    else if (reply instanceof PairsReply)
+      for (const [name, score] of reply.entries) add(name, elementValueOf(score));
+    else throw new RedisError('ERR a source key is too large to be sent to another node');
+    return members;
   });
-  return found;
 }
 
-async function measureSource(
-  call: CommandContext,
-  key: Buffer,
-  kinds: SetSourceTypes,
-): Promise<Source> {
-  if (kinds !== 'sets') {
-    try {
-      return { key, size: Number(await runOnOwner(call, 'zcard', key)), probeCommand: 'zmscore' };
-    } catch (error) {
-      if (!hasCode(error, 'wrong-type')) throw error;
-    }
-  }
-  return { key, size: Number(await runOnOwner(call, 'scard', key)), probeCommand: 'smismember' };
+/** Throws WRONGTYPE unless the key is missing or has one of the allowed types. */
+function localSource(call: CommandContext, key: Buffer, kinds: SetSourceTypes): SetView {
+  if (kinds === 'sets') return elementsToRead(call, key, 'set');
+  const value = currentTransaction(call).once(() => peekKey(call, key, true));
+  return elementsToRead(call, key, collectionKindOf(value) === 'set' ? 'set' : 'sortedSet');
 }
 
-async function fetchAll(
+/** Reads the source keys inside a transaction. */
+export function readSetSources(
   call: CommandContext,
-  key: Buffer,
+  keys: readonly Buffer[],
+  operation: SetOperation,
   kinds: SetSourceTypes,
-): Promise<SetView> {
-  const members = new Elements();
-  if (kinds === 'sets') {
-    const { items } = (await runOnOwner(call, 'sunion', key)) as SetReply;
-    for (const name of items) members.set(memberNameOf(name), '');
-  } else {
-    const words = [Buffer.from('1'), key, Buffer.from('WITHSCORES')];
-    const { entries } = (await runOnOwner(call, 'zunion', key, words)) as PairsReply;
-    for (const [name, score] of entries)
-      members.set(memberNameOf(name), elementValueOf(score) ?? '');
-  }
-  return members;
+): readonly SetView[] {
+  return anyKeyIsRemote(call, keys)
+    ? currentTransaction(call).once(() => fetchSetSources(call, keys, operation, kinds))
+    : keys.map((key) => localSource(call, key, kinds));
 }
 
 /**
  * Returns the candidates that are members of the source. The result reports the source's full size,
  * because scores are summed in order of source size.
  */
-async function probe(
+function probe(
   call: CommandContext,
   { key, size, probeCommand }: Source,
   candidates: SetView,
-): Promise<SetView> {
+): MaybePromise<SetView> {
   const found = new Elements();
   const names = Array.from(candidates, ({ name }) => name);
-  for (let from = 0; from < names.length; from += maxProbeBatch) {
-    const page = names.slice(from, from + maxProbeBatch);
-    const words = [key, ...page.map(fromMapKey)];
-    const replies = (await runOnOwner(call, probeCommand, key, words)) as readonly Reply[];
-    for (const [at, name] of page.entries()) {
-      const value = elementValueOf(replies[at]);
-      if (value !== undefined) found.set(name, value);
-    }
-  }
-  return {
+  const pages = Array.from({ length: Math.ceil(names.length / maxProbeBatch) }, (_, at) =>
+    names.slice(at * maxProbeBatch, (at + 1) * maxProbeBatch),
+  );
+  const probePage = (page: readonly string[]): MaybePromise<void> =>
+    andThen(runOnOwner(call, probeCommand, key, [key, ...page.map(fromMapKey)]), (replies) => {
+      for (const [at, name] of page.entries()) {
+        const value = elementValueOf((replies as readonly Reply[])[at]);
+        if (value !== undefined) found.set(name, value);
+      }
+    });
+  return andThen(mapSources(call, pages, probePage, 1), () => ({
     size,
     get: (name) => found.get(name),
     has: (name) => found.has(name),
     [Symbol.iterator]: () => found[Symbol.iterator](),
-  };
+  }));
 }
 
 /** Runs a single-key command on one of the key's owners. Fails if no owner is reachable. */
-async function runOnOwner(
+function runOnOwner(
   call: CommandContext,
   name: string,
   key: Buffer,
   words = [key],
-): Promise<Reply> {
+): MaybePromise<Reply> {
+  const args = [Buffer.from(name), ...words];
+  if (call.txn !== undefined) return runSubcommand(call, args);
   const handler = call.canonicalCommands.findByFullName(name)?.row.handler;
   assert(handler !== undefined, `the command table must contain ${name}`);
-  return await atomicOnlyHandler(handler, () => [key])(call, [Buffer.from(name), ...words]);
+  return atomicOnlyHandler(handler, () => [key])(call, args);
 }
 
 /**

@@ -229,11 +229,11 @@ export class CommandEntry implements CommandMetadata {
 
   /**
    * Runs the command and updates its statistics. Failures become an `ErrorReply`; only internal
-   * bugs throw.
+   * bugs throw. `handler` replaces the command's own.
    */
-  run(call: CommandContext, args: readonly Buffer[]): MaybePromise<Reply> {
+  run(call: CommandContext, args: readonly Buffer[], handler = this.#handler): MaybePromise<Reply> {
     const { session } = call;
-    if (session.isCountedByOrigin) return this.runUncounted(call, args);
+    if (session.isCountedByOrigin) return this.runUncounted(call, args, handler);
     const { clock } = call.deps.system;
     const startedAtMs = session.lastClockMs === 0 ? clock.monotonicMs() : session.lastClockMs;
     const isRepeated = call.txn?.isRepeating === true;
@@ -246,7 +246,7 @@ export class CommandEntry implements CommandMetadata {
     const isScript = isMonitored && this.row.flags.includes('skip_monitor');
     const isExec = isMonitored && this.row.name === 'exec';
     if (isScript) diagnostics.feedMonitors(this, call, args);
-    const reply = this.#invokeHandler(call, args);
+    const reply = invokeHandler(handler, call, args);
     // Count the call after running it, so that INFO does not report itself and CONFIG RESETSTAT
     // does not erase its own call.
     if (!isRepeated) this.counters.calls += 1;
@@ -263,10 +263,14 @@ export class CommandEntry implements CommandMetadata {
    * Like `run`, but records only the execution time. The node that the client is connected to
    * records the other statistics.
    */
-  runUncounted(call: CommandContext, args: readonly Buffer[]): MaybePromise<Reply> {
+  runUncounted(
+    call: CommandContext,
+    args: readonly Buffer[],
+    handler = this.#handler,
+  ): MaybePromise<Reply> {
     const { clock } = call.deps.system;
     const startedAtMs = clock.monotonicMs();
-    const reply = this.#invokeHandler(call, args);
+    const reply = invokeHandler(handler, call, args);
     this.counters.busyMs += clock.monotonicMs() - startedAtMs;
     return mapResult(reply, (result) => result, toErrorReply);
   }
@@ -282,14 +286,6 @@ export class CommandEntry implements CommandMetadata {
     });
   }
 
-  #invokeHandler(call: CommandContext, args: readonly Buffer[]): MaybePromise<Reply> {
-    try {
-      return this.#handler(call, args);
-    } catch (error) {
-      return toErrorReply(error);
-    }
-  }
-
   readonly #onReply = (reply: Reply): Reply => {
     if (reply instanceof ErrorReply) {
       this.counters.failed += 1;
@@ -299,6 +295,18 @@ export class CommandEntry implements CommandMetadata {
   };
 
   readonly #onError = (error: unknown): Reply => this.#onReply(toErrorReply(error));
+}
+
+function invokeHandler(
+  handler: Handler,
+  call: CommandContext,
+  args: readonly Buffer[],
+): MaybePromise<Reply> {
+  try {
+    return handler(call, args);
+  } catch (error) {
+    return toErrorReply(error);
+  }
 }
 
 /** A case-insensitive hash table from command names to entries. */

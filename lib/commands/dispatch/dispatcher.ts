@@ -23,7 +23,10 @@ import {
   type QuorumPolicy,
   quorumPolicy,
 } from '../../replication/coordinator/common/quorum-policy.ts';
-import type { TransactionTraits } from '../../replication/transactions/transaction.ts';
+import type {
+  RunOperation,
+  TransactionTraits,
+} from '../../replication/transactions/transaction.ts';
 import { logAclDenial } from '../acl/denials.ts';
 import { aclDenialMessage, checkSessionPermissions } from '../acl/permissions.ts';
 import { SlotCoverageGuard } from '../cluster/coverage.ts';
@@ -57,7 +60,9 @@ import { ClientPause } from '../session/client-pause.ts';
 import { KeysInFlight, routeOf } from '../session/keys-in-flight.ts';
 import { isResp2Subscriber, type QueuedRequest, Session } from '../session/session.ts';
 import { parseCommandRenames } from '../settings/renames.ts';
+import { contextInTransaction } from '../transactions/atomic-handler.ts';
 import { createPeerSession, runForwardedBatch } from '../transactions/forwarded-exec.ts';
+import { serveKeyOperation } from '../transactions/key-operations.ts';
 import { resetMultiState } from '../transactions/transactions.ts';
 import { commandTable } from './table.ts';
 
@@ -192,6 +197,12 @@ export class Dispatcher implements Dispatch {
       this.#getReplayCommands,
     );
   }
+
+  /** Executes one operation of a peer's cross-group transaction. */
+  readonly runOperation: RunOperation = (txn, key, name, args) => {
+    const call = contextInTransaction(this.#newCall(createPeerSession(this.#deps)), txn);
+    return serveKeyOperation(call, key, { name, args }, this.#getReplayCommands);
+  };
 
   get commandCounters(): readonly CommandCounters[] {
     return this.#commands.all.map(({ counters }) => counters);

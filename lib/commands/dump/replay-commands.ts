@@ -12,7 +12,7 @@ import { encodeScore } from '../../model/collections/scores.ts';
 import { slotOf } from '../../model/ring/slots.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
 import { maxScanPageKeys } from '../../replication/coordinator/common/coordinator.ts';
-import { anyElementsOf, atomicOnKeys, replaceElements } from '../collections/elements.ts';
+import { atomicOnKeys, elementsToCopy, replaceElements } from '../collections/elements.ts';
 import type { CommandContext, Handler } from '../core/command.ts';
 import { lookUpString, updateKey } from '../keyspace/access.ts';
 import { readEach } from '../keyspace/fan-out.ts';
@@ -145,7 +145,7 @@ const storeCounts = atomicOnKeys(
       const weight =
         weightsAt === 0 ? 1 : Number(options[weightsAt + at]?.replace(/inf.*/, 'Infinity'));
       if (Number.isNaN(weight)) throw new RedisError(syntaxError);
-      for (const { name: member } of anyElementsOf(call, key) ?? []) {
+      for (const [member] of elementsToCopy(call, key)) {
         const { score = 0, sets = 0 } = totals.get(toHashableString(member)) ?? {};
         totals.set(toHashableString(member), {
           member,

@@ -9,17 +9,14 @@ import { noExpireCondition } from '../../model/strings/update.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { type DatabaseKey, databaseKeyId } from '../../replication/transactions/transaction.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
-import { copyElementsSync } from '../collections/elements.ts';
+import { copyElementsSync, elementsToCopy, fillCollection } from '../collections/elements.ts';
 import { shouldUseSnapshot, storeSnapshotChunks } from '../collections/snapshot-writes.ts';
 import type { CommandContext } from '../core/command.ts';
 import { notifyKeyChanged, recordWriteForWait } from '../keyspace/key-effects.ts';
 import { type KeyEvent, keyEvents } from '../notifications/notifier.ts';
 import { currentTransaction } from '../transactions/atomic-handler.ts';
-import { throwCrossShardError } from '../transactions/cross-shard.ts';
-
-const crossShardError =
-  'CROSSSLOT no node owns both keys: to rename or copy a hash, set, sorted set, list ' +
-  'or stream, give both keys the same {hash tag}';
+import { noCommonOwnerError, throwCrossShardError } from '../transactions/cross-shard.ts';
+import { anyKeyIsRemote, inDatabase } from '../transactions/key-operations.ts';
 
 export interface CopyRequest {
   readonly from: DatabaseKey;
@@ -34,18 +31,22 @@ export interface CopyRequest {
 export function copyElements(call: CommandContext, request: CopyRequest): MaybePromise<boolean> {
   const { txn } = call;
   if (txn === undefined)
-    return throwCrossShardError(call, [request.from, request.to], crossShardError);
+    return throwCrossShardError(call, [request.from, request.to], noCommonOwnerError('command'));
   const { from, to, kind, expireAtMs, onlyIfAbsent, events } = request;
   const { coordinator } = txn;
   return andThen(coordinator.read(to.db, to.key), (existing) => {
     if (onlyIfAbsent && existing !== undefined) return false;
-    const source = txn.anyElements(from.db, from.key);
     recordWriteForWait(call, to.db, to.key);
     const change = (update: Update): void => void coordinator.update(to.db, to.key, update);
     change({ kind: 'delete' });
-    const target = txn.elements(to.db, to.key, kind);
-    if (source !== undefined && !copyAsSnapshot(call, request, source, target)) {
-      copyElementsSync(call, to, target, source);
+    if (anyKeyIsRemote(call, [from.key, to.key])) {
+      const elements = inDatabase(call, from.db, () => elementsToCopy(call, from.key));
+      inDatabase(call, to.db, () => fillCollection(call, to.key, kind, elements));
+    } else {
+      const source = txn.anyElements(from.db, from.key);
+      const target = txn.elements(to.db, to.key, kind);
+      if (source !== undefined && !copyAsSnapshot(call, request, source, target))
+        copyElementsSync(call, to, target, source);
     }
     if (expireAtMs !== 0) change({ kind: 'expire', expireAtMs, condition: noExpireCondition });
     notifyKeyChanged(call, to.db, to.key, [keyEvents.new, ...events]);

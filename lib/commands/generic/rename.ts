@@ -1,5 +1,5 @@
 /**
- * RENAME, MOVE and COPY, which normally run as transactions. If no node owns both keys, the command
+ * RENAME, MOVE and COPY, which normally run as transactions. If no node can run one, the command
  * is not atomic: it writes the target and, once that succeeds, deletes the source using the context
  * that it read. A crash between the steps may duplicate the value but cannot lose it, and a
  * concurrent write to the source survives.

@@ -6,7 +6,8 @@
 
 import { mapKey, ownedCopy } from '../../base/bytes.ts';
 import { matchesScanPattern } from '../../base/glob.ts';
-import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
+import { andThen, Deferred, type MaybePromise } from '../../base/maybe-promise.ts';
+import { sleepFor } from '../../base/runtime/interfaces.ts';
 import { yieldToEventLoop } from '../../base/runtime/time-slicing.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
@@ -140,7 +141,36 @@ const randomkey: Handler = (call) =>
   andThen(call.coordinator.randomKey(call.session.db), (key) => key ?? null);
 
 const dbsize: Handler = (call) =>
-  andThen(call.coordinator.counts(call.session.db), (counts) => counts.keys);
+  andThen(awaitOwnWrites(call), () =>
+    andThen(call.coordinator.counts(call.session.db), (counts) => counts.keys),
+  );
+
+/** A hung owner must not delay DBSIZE for longer than this. */
+const maxOwnWritesWaitMs = 100;
+const ownWritesPollMs = 10;
+
+/** A ring counts replicas, so a key counts fully only once it has reached all its owners. */
+function awaitOwnWrites({ coordinator, deps, session, txn }: CommandContext): MaybePromise<void> {
+  const { written } = session;
+  if (written === undefined || txn !== undefined) return undefined;
+  const { n } = coordinator.quorum(session.db);
+  const { timers } = deps.system;
+  const done = new Deferred<void>();
+  const timeout = timers.after(maxOwnWritesWaitMs, () => done.resolve());
+  const poll = async (): Promise<void> => {
+    for (
+      let delayMs = 0;
+      done.pending && written.minReplicaCount(n) < n;
+      delayMs = ownWritesPollMs
+    ) {
+      if (delayMs > 0) await sleepFor(timers, delayMs);
+      await written.poll(coordinator, n, n);
+    }
+    timeout.cancel();
+  };
+  done.resolveWith(poll);
+  return done;
+}
 
 /**
  * ASYNC and SYNC are equivalent, because a flush only stores a timestamp, whatever the size of the

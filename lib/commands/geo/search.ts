@@ -2,6 +2,7 @@
  * GEORADIUS, GEOSEARCH and their variants. A search scans the score ranges of the geohash cells
  * that cover the circle or box, and keeps the members that lie inside it.
  */
+
 import { fromMapKey } from '../../base/bytes.ts';
 import { formatFixed } from '../../base/double-text.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -9,6 +10,7 @@ import { heartbeatMinItems } from '../../base/heartbeat-thresholds.ts';
 import { decodeScore, encodeScore } from '../../model/collections/scores.ts';
 import { DecimalReply, type Reply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
+import type { Pairs } from '../collections/elements.ts';
 import {
   atomicOnFirstKey,
   atomicOnKeys,
@@ -21,6 +23,7 @@ import type { KeywordSpec } from '../metadata/command-metadata.ts';
 import { targetKeys } from '../metadata/command-metadata.ts';
 import { sortedSetEvent } from '../notifications/notifier.ts';
 import { argument, firstTwoKeys } from '../protocol/arguments.ts';
+import { keyOperation } from '../transactions/key-operations.ts';
 import { type GeoPosition, positionOfScore, scoreRangeOfCell } from './geohash.ts';
 import {
   commonGeoOptions,
@@ -106,25 +109,29 @@ function memberReply({ name, score, distance }: Match, request: GeoSearchRequest
   return extras.length === 0 ? fromMapKey(name) : [fromMapKey(name), ...extras];
 }
 
-/** Runs the search, then returns the results or stores them in the target key. */
-function executeSearch(
-  call: CommandContext,
-  members: KeyElements,
-  request: GeoSearchRequest,
-  event: string,
-): ReturnType<Handler> {
-  const { centre, extent, target, storesDistances, unit } = request;
+/** A validated request together with the sorted set to search. */
+type Search = readonly [members: KeyElements, request: GeoSearchRequest];
+
+function findMatches(call: CommandContext, [members, request]: Search): readonly Match[] {
+  const { centre, extent } = request;
   if (request.isAny && request.count === 0) {
     throw new RedisError('ERR the ANY argument requires COUNT argument');
   }
   const canSearch = members.size > 0 && centre !== undefined && extent !== undefined;
-  const found = canSearch ? resultsOf(call, members, { centre, ...extent }, request) : [];
-  if (target === undefined)
-    return mapWithHeartbeats(call, found, (member) => memberReply(member, request));
-  const elements = mapWithHeartbeats(call, found, ({ name, score, distance }) => {
+  return canSearch ? resultsOf(call, members, { centre, ...extent }, request) : [];
+}
+
+function replyWithMatches(call: CommandContext, search: Search): Reply {
+  return mapWithHeartbeats(call, findMatches(call, search), (match) =>
+    memberReply(match, search[1]),
+  );
+}
+
+function matchesToStore(call: CommandContext, search: Search): Pairs {
+  const { storesDistances, unit } = search[1];
+  return mapWithHeartbeats(call, findMatches(call, search), ({ name, score, distance }) => {
     return [name, encodeScore(storesDistances ? distance / unit : score)] as const;
   });
-  return storeElements(call, target, 'sortedSet', elements, sortedSetEvent(event));
 }
 
 function rejectWithOptions(request: GeoSearchRequest, command: string): void {
@@ -135,14 +142,18 @@ function rejectWithOptions(request: GeoSearchRequest, command: string): void {
   );
 }
 
+type CentreKind = 'position' | 'member';
+
 /** `key <longitude latitude | member> radius unit [option ...]` */
-export function georadius(
-  centreBy: 'position' | 'member',
-  targetsBehind: readonly KeywordSpec[] = [],
-): Handler {
+function parseRadiusSearch(
+  call: CommandContext,
+  args: readonly Buffer[],
+  centreBy: CentreKind,
+  mayStore: boolean,
+): Search {
   const optionsAt = centreBy === 'position' ? 6 : 5;
-  const words = targetsBehind.length > 0 ? geoRadiusOptions : commonGeoOptions;
-  const shapeFrom = (args: readonly Buffer[], members: KeyElements): Partial<GeoSearchRequest> => {
+  const members = elementsToRead(call, argument(args, 1), 'sortedSet');
+  const parseShape = (): Partial<GeoSearchRequest> => {
     // If the key is missing, Redis does not validate the member or the radius.
     if (centreBy === 'member' && members.size === 0) return {};
     const centre =
@@ -151,31 +162,53 @@ export function georadius(
         : requireMemberPosition(members, argument(args, 2));
     return { centre, ...parseCircle(argument(args, optionsAt - 2), argument(args, optionsAt - 1)) };
   };
+  const words = mayStore ? geoRadiusOptions : commonGeoOptions;
+  const request = parseGeoOptions(
+    { ...defaultGeoSearch, ...parseShape() },
+    args,
+    optionsAt,
+    words,
+    members,
+  );
+  if (request.target !== undefined) rejectWithOptions(request, 'STORE option in GEORADIUS');
+  return [members, request];
+}
+
+const radiusMatchesToStore = keyOperation(
+  'georadius-store',
+  (call, _key, args: readonly Buffer[], centreBy: CentreKind) => {
+    const search = parseRadiusSearch(call, args, centreBy, true);
+    return [search[1].target ?? null, matchesToStore(call, search)] as const;
+  },
+);
+
+export function georadius(
+  centreBy: CentreKind,
+  targetsBehind: readonly KeywordSpec[] = [],
+): Handler {
   return atomicOnKeys(
     (args) => [argument(args, 1), ...targetKeys(args, targetsBehind)],
     (call, args) => {
-      const members = elementsToRead(call, argument(args, 1), 'sortedSet');
-      const shape = { ...defaultGeoSearch, ...shapeFrom(args, members) };
-      const request = parseGeoOptions(shape, args, optionsAt, words, members);
-      if (request.target !== undefined) rejectWithOptions(request, 'STORE option in GEORADIUS');
-      return executeSearch(call, members, request, 'georadiusstore');
+      const stores = targetKeys(args, targetsBehind).length > 0;
+      const [target, matches] = stores
+        ? radiusMatchesToStore(call, argument(args, 1), args, centreBy)
+        : [null, []];
+      return target === null
+        ? replyWithMatches(call, parseRadiusSearch(call, args, centreBy, targetsBehind.length > 0))
+        : storeElements(call, target, 'sortedSet', matches, sortedSetEvent('georadiusstore'));
     },
   );
 }
 
 /** `source <FROMMEMBER ... | FROMLONLAT ...> <BYRADIUS ... | BYBOX ...> [option ...]` */
-function search(
-  call: CommandContext,
-  args: readonly Buffer[],
-  sourceAt: number,
-  target?: Buffer,
-): ReturnType<Handler> {
+function parseSearch(call: CommandContext, args: readonly Buffer[], stores: boolean): Search {
+  const sourceAt = stores ? 2 : 1;
   const members = elementsToRead(call, argument(args, sourceAt), 'sortedSet');
-  const words = target === undefined ? geoSearchOptions : geoSearchStoreOptions;
+  const words = stores ? geoSearchStoreOptions : geoSearchOptions;
   const request = parseGeoOptions(defaultGeoSearch, args, sourceAt + 1, words, members);
-  if (target !== undefined) rejectWithOptions(request, 'GEOSEARCHSTORE');
+  if (stores) rejectWithOptions(request, 'GEOSEARCHSTORE');
   checkShape(request, argument(args, 0));
-  return executeSearch(call, members, target ? { ...request, target } : request, 'geosearchstore');
+  return [members, request];
 }
 
 function checkShape({ centreBy, extent }: GeoSearchRequest, command: Buffer): void {
@@ -189,8 +222,21 @@ function checkShape({ centreBy, extent }: GeoSearchRequest, command: Buffer): vo
   }
 }
 
-export const geosearch: Handler = atomicOnFirstKey((call, args) => search(call, args, 1));
-
-export const geosearchstore: Handler = atomicOnKeys(firstTwoKeys, (call, args) =>
-  search(call, args, 2, argument(args, 1)),
+export const geosearch: Handler = atomicOnFirstKey((call, args) =>
+  replyWithMatches(call, parseSearch(call, args, false)),
 );
+
+const searchMatchesToStore = keyOperation('geosearchstore', (call, _key, args: readonly Buffer[]) =>
+  matchesToStore(call, parseSearch(call, args, true)),
+);
+
+export const geosearchstore: Handler = atomicOnKeys(firstTwoKeys, (call, args) => {
+  const matches = searchMatchesToStore(call, argument(args, 2), args);
+  return storeElements(
+    call,
+    argument(args, 1),
+    'sortedSet',
+    matches,
+    sortedSetEvent('geosearchstore'),
+  );
+});

@@ -3,6 +3,7 @@
  * PFCOUNT does not cache its result in the value, because that write could conflict with writes
  * through other nodes.
  */
+
 import { byteAt } from '../../base/bytes.ts';
 import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
@@ -13,6 +14,7 @@ import { allArgumentKeys, firstArgumentKey } from '../metadata/command-metadata.
 import type { KeyEvent } from '../notifications/notifier.ts';
 import { argument, firstKey } from '../protocol/arguments.ts';
 import { atomicOnlyHandler } from '../transactions/atomic-handler.ts';
+import { isolatedRead } from '../transactions/multi-key.ts';
 import { estimateCardinality } from './estimate.ts';
 import { HllSketch } from './sketch.ts';
 import { registerCount } from './sparse.ts';
@@ -107,7 +109,8 @@ export const hyperloglogCommands: readonly Command[] = [
     syntax: 'key [key ...]',
     overlaps: true,
     mayReplicate: true,
-    handler: pfcount,
+    path: (args) => (args.length > 2 ? 'transaction' : 'read'),
+    handler: isolatedRead(pfcount, (args) => args.slice(1)),
   },
   {
     ...common,

@@ -8,7 +8,7 @@ import type { CommandContext } from '../core/command.ts';
 import { batchGroupOf, runInternal, runInternalBatch } from '../dump/internal-batch.ts';
 import { withNewSession } from '../dump/internal-context.ts';
 import type { Args } from '../dump/replay-table.ts';
-import { replayAcrossShards } from './cross-shard-replay.ts';
+
 import { ImportFailure, UncertainWrite } from './import-errors.ts';
 import { describeCommand } from './stream-commands.ts';
 
@@ -33,14 +33,9 @@ export class RingWriter {
       if (!(result instanceof ErrorReply)) return checkReplies(commands, result);
       throwUnlessRefused(first, result);
       const keys = commands.flatMap((args) => this.#keysOf(args));
-      if (this.#canRun(db, keys) || !keys.every((key) => this.#canRun(db, [key])))
-        await this.#backOff(result.text);
-      else if (commands.length > 1) return this.#runEach(db, commands);
-      else {
-        const tag = this.#call.deps.system.random.bytes(16).toString('hex');
-        await replayAcrossShards((...step) => this.run(...step), { db, args: first, keys }, tag);
-        return [null];
-      }
+      const canSplit = !this.#canRun(db, keys) && keys.every((key) => this.#canRun(db, [key]));
+      if (canSplit && commands.length > 1) return this.#runEach(db, commands);
+      await this.#backOff(result.text);
     }
   }
 

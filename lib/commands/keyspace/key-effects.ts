@@ -2,10 +2,29 @@
  * Side effects of reads and writes: notifying subscribers, blocked clients and client-side caches,
  * and recording written keys for WAIT.
  */
+
 import { ownedCopy } from '../../base/bytes.ts';
+import type { DatabaseKey } from '../../replication/transactions/transaction.ts';
 import type { CommandContext } from '../core/command.ts';
 import { type KeyEvent, keyEvents } from '../notifications/notifier.ts';
+import type { KeyEffect } from '../session/session.ts';
 import { WrittenKeys } from '../session/written-keys.ts';
+
+/** Repeats the side effects of an operation that another node has executed. */
+export function applyKeyEffects(
+  call: CommandContext,
+  { db, key }: DatabaseKey,
+  effects: readonly KeyEffect[],
+): void {
+  for (const effect of effects) {
+    if (effect === 'miss') notifyKeyMiss(call, key, db);
+    else if (effect === 'write') recordWriteForWait(call, db, key);
+    else {
+      const events = effect.map(([letter, name]) => ({ letter, name }));
+      notifyKeyChanged(call, db, key, events);
+    }
+  }
+}
 
 /**
  * Publishes the events for a changed key, deferred until commit inside a transaction. `key` is
@@ -18,7 +37,9 @@ export function notifyKeyChanged(
   events: readonly KeyEvent[],
 ): void {
   const { notifier, session, txn } = call;
-  if (txn === undefined) notifier.changed(db, key, events, session);
+  if (session.keyEffects !== undefined)
+    session.keyEffects.push(events.map(({ letter, name }) => [letter, name]));
+  else if (txn === undefined) notifier.changed(db, key, events, session);
   else {
     const isUnread = session.caching !== undefined && !notifier.caches.isReader(session, key);
     txn.onCommit(() => notifier.changed(db, key, events, session, isUnread));
@@ -27,11 +48,12 @@ export function notifyKeyChanged(
 
 /** Publishes a `keymiss` event, deferred until commit inside a transaction. */
 export function notifyKeyMiss(call: CommandContext, key: Buffer, db = call.session.db): void {
-  const { notifier, txn } = call;
+  const { notifier, session, txn } = call;
   if (!notifier.isActive) return;
   const owned = ownedCopy(key);
   const publish = (): void => notifier.publishEvents(db, owned, [keyEvents.keymiss]);
-  if (txn === undefined) publish();
+  if (session.keyEffects !== undefined) session.keyEffects.push('miss');
+  else if (txn === undefined) publish();
   else txn.onCommit(publish);
 }
 
@@ -46,6 +68,7 @@ export function recordWriteForWait(
   w: number | undefined = session.w,
 ): void {
   const client = session.caller ?? session;
+  session.keyEffects?.push('write');
   if (!deps.cluster.isMultiNode || client.isRemote) return;
   client.written ??= new WrittenKeys();
   client.written.recordWrite(db, key, w ?? coordinator.quorum(db).w);

@@ -3,15 +3,17 @@
  * called inside any transaction. A list item is stored as a collection element whose name is its
  * position (a sort key) and whose value is the item.
  */
+
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { positionAfter, positionBefore } from '../../model/collections/list-positions.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
-import { elementsToChange, notifyCollectionChanged } from '../collections/elements.ts';
+import { elementsAt, elementsToChange, notifyCollectionChanged } from '../collections/elements.ts';
 import type { MultiPopRequest } from '../collections/pop-request.ts';
 import { type CommandContext, wallMsOf } from '../core/command.ts';
 import { listEvent } from '../notifications/notifier.ts';
 import { isKeyword } from '../protocol/arguments.ts';
+import { keyOperation } from '../transactions/key-operations.ts';
 
 export const listEnds = ['left', 'right'] as const;
 export type ListEnd = (typeof listEnds)[number];
@@ -76,15 +78,34 @@ export function moveItem(
   from: { readonly key: Buffer; readonly end: ListEnd },
   to: { readonly key: Buffer; readonly end: ListEnd },
 ): string | undefined {
-  const source = elementsToChange(call, from.key, 'list');
-  const item = peekItem(source, from.end);
-  if (item === undefined) return undefined;
+  const item = itemToMove(call, from.key, from.end);
+  if (item === null) return undefined;
+  const [position, value] = item;
   // Push before deleting, so that rotating a single-item list preserves its TTL.
-  pushItems(call, to.key, elementsToChange(call, to.key, 'list'), to.end, [item.value]);
-  source.delete(item.name);
-  notifyCollectionChanged(call, from.key, popEvents[from.end], source);
-  return item.value;
+  pushMovedItem(call, to.key, to.end, value);
+  removeMovedItem(call, from.key, from.end, position);
+  return value;
 }
+
+const itemToMove = keyOperation('lmove-peek', (call, key, end: ListEnd) => {
+  const item = peekItem(elementsAt(call, key, 'list'), end);
+  return item === undefined ? null : ([item.name, item.value] as const);
+});
+
+const pushMovedItem = keyOperation('lmove-push', (call, key, end: ListEnd, value: string) => {
+  pushItems(call, key, elementsToChange(call, key, 'list'), end, [value]);
+  return null;
+});
+
+const removeMovedItem = keyOperation(
+  'lmove-remove',
+  (call, key, end: ListEnd, position: string) => {
+    const items = elementsToChange(call, key, 'list');
+    items.delete(position);
+    notifyCollectionChanged(call, key, popEvents[end], items);
+    return null;
+  },
+);
 
 /** Pops from the first non-empty list. Returns undefined if all lists are empty. */
 export function popFromFirstList(

@@ -43,9 +43,8 @@ export const errorPrefixes: readonly ErrorPrefix[] = [
     code: 'CROSSSLOT',
     text: 'no node owns all keys of this script ...',
     meaning:
-      'The keys must be updated atomically, but the ring has more than N members and [no ' +
-      'node owns all of them](../developing/transactions.md). Use the same `{hash tag}` in ' +
-      'their names.',
+      'Occurs only during an upgrade: no node owns all the keys, and some members are too old for ' +
+      '[transactions across groups](../developing/transactions.md). Nothing was written.',
   },
   {
     code: 'MISCONF',

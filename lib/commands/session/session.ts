@@ -150,6 +150,8 @@ export class Session implements PopRecipient {
    * True if the forwarding node handles statistics, the slow log and MONITOR for these commands.
    */
   isCountedByOrigin = false;
+  /** Collects the side effects of an operation that runs for another node's transaction. */
+  keyEffects: KeyEffect[] | undefined;
 
   #isDisconnected = false;
   #disconnectListeners: Set<() => void> | undefined;
@@ -255,3 +257,6 @@ export function isSubscribed({ subscriptions }: Session): boolean {
 export function isResp2Subscriber(session: Session): boolean {
   return session.protocol === 2 && isSubscribed(session);
 }
+
+/** A side effect in the form in which a key's coordinator reports it to a transaction's node. */
+export type KeyEffect = 'miss' | 'write' | readonly (readonly [letter: string, name: string])[];

@@ -2,18 +2,15 @@
 
 import { RedisError } from '../../base/errors.ts';
 import { toHashableString } from '../../base/hashable.ts';
+import { andThen } from '../../base/maybe-promise.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import { type Reply, SetReply } from '../../redis/resp/reply.ts';
 import { crossShardStoreHandler, type SetOperationResult } from '../collections/cross-shard.ts';
-import {
-  atomicOnKeys,
-  elementsToRead,
-  namesToBulks,
-  storeElements,
-} from '../collections/elements.ts';
+import { atomicOnKeys, namesToBulks, storeElements } from '../collections/elements.ts';
 import { mapWithHeartbeats } from '../collections/heartbeat-loops.ts';
 import {
   fetchSetSources,
+  readSetSources,
   type SetOperation,
   type SetView,
   setDifference,
@@ -47,10 +44,6 @@ const operations: { readonly [name in SetOperation]: Operation } = {
   diff: setDifference,
 };
 
-function readSets(call: CommandContext, keys: readonly Buffer[]): readonly SetView[] {
-  return keys.map((key) => elementsToRead(call, key, 'set'));
-}
-
 const keysOf = (args: readonly Buffer[]): readonly Buffer[] => args.slice(1);
 
 function readHandler(name: SetOperation): Handler {
@@ -59,8 +52,8 @@ function readHandler(name: SetOperation): Handler {
     new SetReply(namesToBulks(sortIfIntset([...operation(sets)])));
   return atomicOnKeys(
     keysOf,
-    (call, args) => toReply(readSets(call, keysOf(args))),
-    (call, args) => fetchSetSources(call, keysOf(args), name, 'sets').then(toReply),
+    (call, args) => toReply(readSetSources(call, keysOf(args), name, 'sets')),
+    (call, args) => andThen(fetchSetSources(call, keysOf(args), name, 'sets'), toReply),
   );
 }
 
@@ -73,7 +66,7 @@ function storeHandler(algebra: SetOperation): Handler {
   return atomicOnKeys(
     keysOf,
     (call, args) => {
-      const result = compute(call, readSets(call, args.slice(2)));
+      const result = compute(call, readSetSources(call, args.slice(2), algebra, 'sets'));
       return storeElements(call, argument(args, 1), result.kind, result.elements, result.event);
     },
     crossShardStoreHandler(keysOf, async (call, args) =>
@@ -113,7 +106,7 @@ const sintercard: Handler = atomicOnKeys(
   (args) => parseSintercard(args).keys,
   (call, args) => {
     const { keys, limit } = parseSintercard(args);
-    return countIntersection(readSets(call, keys), limit);
+    return countIntersection(readSetSources(call, keys, 'inter', 'sets'), limit);
   },
   async (call, args) => {
     const { keys, limit } = parseSintercard(args);

@@ -11,6 +11,7 @@ import {
   collectionWriter,
   type ElementsHandler,
   elementNamesFrom,
+  elementsAt,
   elementsToChange,
   namesToBulks,
   notifyCollectionChanged,
@@ -35,6 +36,7 @@ import {
   parseInt64Argument,
 } from '../protocol/arguments.ts';
 import { writeSilently } from '../transactions/content-stamps.ts';
+import { keyOperation } from '../transactions/key-operations.ts';
 import { isIntset, orderedSetMembers } from './member-order.ts';
 import { setOperationCommands } from './set-operations.ts';
 
@@ -105,16 +107,34 @@ const srandmember: ElementsHandler = (set, call, args) => {
 const smove: Handler = (call, args) => {
   const [source, target] = [argument(args, 1), argument(args, 2)];
   const member = mapKey(argument(args, 3));
-  const from = elementsToChange(call, source, 'set');
-  if (from.size === 0) return 0;
-  const to = elementsToChange(call, target, 'set');
-  if (!from.has(member)) return 0;
-  if (source.equals(target)) return 1;
-  from.delete(member);
-  notifyCollectionChanged(call, source, setEvent('srem'), from);
-  if (add(to, member, call)) notifyCollectionChanged(call, target, setEvent('sadd'), to);
+  const found = findMember(call, source, member);
+  if (found === null) return 0;
+  // The target's type is checked even if there is nothing to move.
+  findMember(call, target, member);
+  if (!found || source.equals(target)) return Number(found);
+  removeMovedMember(call, source, member);
+  addMovedMember(call, target, member);
   return 1;
 };
+
+/** Returns null if the set does not exist. */
+const findMember = keyOperation('smove-find', (call, key, member: string) => {
+  const set = elementsAt(call, key, 'set');
+  return set.size === 0 ? null : set.has(member);
+});
+
+const removeMovedMember = keyOperation('smove-remove', (call, key, member: string) => {
+  const set = elementsToChange(call, key, 'set');
+  set.delete(member);
+  notifyCollectionChanged(call, key, setEvent('srem'), set);
+  return null;
+});
+
+const addMovedMember = keyOperation('smove-add', (call, key, member: string) => {
+  const set = elementsToChange(call, key, 'set');
+  if (add(set, member, call)) notifyCollectionChanged(call, key, setEvent('sadd'), set);
+  return null;
+});
 
 const sscan = collectionScanHandler(
   'set',

@@ -2,10 +2,11 @@
  * SORT and SORT_RO sort the elements of a list, set or sorted set, either by their own value or by
  * weights stored in other keys.
  */
+
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { collatorOf } from '../../base/collation.ts';
 import { notAnInteger, RedisError, wrongType } from '../../base/errors.ts';
-import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { assignListPositions } from '../../model/collections/list-positions.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
@@ -34,7 +35,8 @@ import {
 } from '../protocol/arguments.ts';
 import { orderedSetMembers } from '../set/member-order.ts';
 import { isClusterEnabled } from '../settings/settings.ts';
-import { atomicOnlyHandler } from '../transactions/atomic-handler.ts';
+import { atomicOnlyHandler, currentTransaction } from '../transactions/atomic-handler.ts';
+import { keyOperation } from '../transactions/key-operations.ts';
 
 const invalidScoreError = "ERR One or more scores can't be converted into double";
 
@@ -102,48 +104,49 @@ function itemsOf(call: CommandContext, elements: KeyElements | undefined): reado
   return mapWithHeartbeats(call, elements.ranked(order).range(), itemOf);
 }
 
+type Page = readonly [from: number, count: number, isDescending: boolean];
+
 /**
- * Returns the items after sorting and LIMIT. If a list or sorted set needs no sorting, only the
- * requested range is read.
+ * Returns the key's items. If `page` is given and they have a stored order, only that page is read.
  */
-function selectItems(
-  call: CommandContext,
-  request: SortRequest,
-  elements?: KeyElements,
-): readonly string[] {
-  if (request.by !== 'none' || (elements?.kind !== 'list' && elements?.kind !== 'sortedSet')) {
-    const items = sortItems(call, request, elements);
-    return items.slice(...limitRange(request, items.length));
-  }
+const readItems = keyOperation('sort-items', (call, key, page: Page | null) => {
+  const visible = currentTransaction(call).once(() => lookUpAny(call, key));
+  const elements = anyElementsOf(call, key);
+  if (visible !== undefined && elements === undefined) throw new RedisError(wrongType);
+  if (page === null || (elements?.kind !== 'list' && elements?.kind !== 'sortedSet'))
+    return [itemsOf(call, elements), false] as const;
   const { order, itemOf } = orderedTypes[elements.kind];
   const ranked = elements.ranked(order);
   const { size } = ranked;
-  const [from, to] = limitRange(request, size);
-  const page = request.isDescending
-    ? ranked.range(size - to, size - from, true)
-    : ranked.range(from, to);
-  return mapWithHeartbeats(call, page, itemOf);
+  const [first, count, isDescending] = page;
+  const [from, to] = limitRange({ from: first, count }, size);
+  const range = isDescending ? ranked.range(size - to, size - from, true) : ranked.range(from, to);
+  return [mapWithHeartbeats(call, range, itemOf), true] as const;
+});
+
+/** Returns the items after sorting and LIMIT. */
+function selectItems(call: CommandContext, request: SortRequest, key: Buffer): readonly string[] {
+  const { by, from, count, isDescending } = request;
+  const [items, isPage] = readItems(call, key, by === 'none' ? [from, count, isDescending] : null);
+  return isPage
+    ? items
+    : sortItems(call, request, items).slice(...limitRange(request, items.length));
 }
 
 function sortHandler(mayStore: boolean): Handler {
   return (call, args) => {
     const request = parseSortRequest(call, args, mayStore);
-    return andThen(lookUpAny(call, argument(args, 1)), (visible) => {
-      const elements = anyElementsOf(call, argument(args, 1));
-      if (visible !== undefined && elements === undefined) throw new RedisError(wrongType);
-      const rows = applyGetPatterns(call, request, selectItems(call, request, elements));
-      if (request.storeAt === undefined) return mapWithHeartbeats(call, rows, toBulkOrNull);
-      return store(call, request.storeAt, rows);
-    });
+    const rows = applyGetPatterns(call, request, selectItems(call, request, argument(args, 1)));
+    if (request.storeAt === undefined) return mapWithHeartbeats(call, rows, toBulkOrNull);
+    return store(call, request.storeAt, rows);
   };
 }
 
 function sortItems(
   call: CommandContext,
   request: SortRequest,
-  elements: KeyElements | undefined,
+  items: readonly string[],
 ): readonly string[] {
-  const items = itemsOf(call, elements);
   const { by, isDescending, isAlphabetic } = request;
   if (by === 'none') {
     // Sets are unordered, but scripts and STORE need a deterministic result.
@@ -205,7 +208,10 @@ function compareWeights(
 }
 
 /** Returns the half-open index range that LIMIT selects from `length` items. */
-function limitRange({ from, count }: SortRequest, length: number): readonly [number, number] {
+function limitRange(
+  { from, count }: Pick<SortRequest, 'from' | 'count'>,
+  length: number,
+): readonly [number, number] {
   const first = Math.min(Math.max(from, 0), length);
   return [first, count < 0 ? length : Math.min(first + count, length)];
 }
@@ -254,19 +260,20 @@ function preloadKeys(
 
 /** Returns the string or hash field that the pattern refers to for `element`. */
 function valueAt(call: CommandContext, pattern: Pattern, element: string): string | undefined {
-  const { txn, session } = call;
   const name = keyFor(pattern, element);
-  if (name === undefined || txn === undefined) return undefined;
-  const key = fromMapKey(name);
-  const visible = txn.once(() => txn.coordinator.read(session.db, key, { borrows: true }));
-  countKeyLookup(call, key, visible !== undefined);
-  if (visible === undefined) return undefined;
-  if (pattern.field !== undefined) {
-    const fields = txn.anyElements(session.db, key);
-    return fields?.kind === 'hash' ? fields.get(pattern.field) : undefined;
-  }
-  return collectionKindOf(visible) !== undefined ? undefined : mapKey(visible.bytes);
+  if (name === undefined) return undefined;
+  return readValue(call, fromMapKey(name), pattern.field ?? null) ?? undefined;
 }
+
+const readValue = keyOperation('sort-value', (call, key, field: string | null) => {
+  const txn = currentTransaction(call);
+  const visible = txn.once(() => txn.coordinator.read(call.session.db, key, { borrows: true }));
+  countKeyLookup(call, key, visible !== undefined);
+  if (visible === undefined) return null;
+  if (field === null) return collectionKindOf(visible) === undefined ? mapKey(visible.bytes) : null;
+  const fields = anyElementsOf(call, key);
+  return (fields?.kind === 'hash' ? fields.get(field) : undefined) ?? null;
+});
 
 function store(
   call: CommandContext,

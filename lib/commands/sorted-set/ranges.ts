@@ -1,4 +1,5 @@
 /** ZRANGE and its legacy variants, ZRANGESTORE, and the commands that count or remove a range. */
+
 import { RedisError } from '../../base/errors.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
@@ -19,6 +20,7 @@ import {
   OptionReader,
   parseClampedInteger,
 } from '../protocol/arguments.ts';
+import { keyOperation } from '../transactions/key-operations.ts';
 import { type RangeKind, type RangeResolver, rangeParsers } from './bounds.ts';
 import { removeRankRange } from './pops.ts';
 import { membersReply } from './replies.ts';
@@ -97,16 +99,15 @@ export function zrange(variant: RangeVariant = {}): Handler {
   });
 }
 
-export const zrangestore: Handler = atomicOnKeys(firstTwoKeys, (call, args) => {
+const rangeToStore = keyOperation('zrangestore', (call, key, args: readonly Buffer[]) => {
   const query = parseQuery(args, 3, {}, false);
-  const members = elementsToRead(call, argument(args, 2), 'sortedSet');
-  const found = mapWithHeartbeats(
-    call,
-    membersIn(call, members, query),
-    ({ name, value }) => [name, value] as const,
-  );
-  const event = sortedSetEvent('zrangestore');
-  return storeElements(call, argument(args, 1), 'sortedSet', found, event);
+  const found = membersIn(call, elementsToRead(call, key, 'sortedSet'), query);
+  return mapWithHeartbeats(call, found, ({ name, value }) => [name, value] as const);
+});
+
+export const zrangestore: Handler = atomicOnKeys(firstTwoKeys, (call, args) => {
+  const found = rangeToStore(call, argument(args, 2), args);
+  return storeElements(call, argument(args, 1), 'sortedSet', found, sortedSetEvent('zrangestore'));
 });
 
 export function zcount(by: RangeKind): Handler {

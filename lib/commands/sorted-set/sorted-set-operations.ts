@@ -5,21 +5,20 @@
 
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { toHashableString } from '../../base/hashable.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { decodeScore, encodeScore } from '../../model/collections/scores.ts';
-import type { VisibleValue } from '../../model/strings/update.ts';
 import { Bulk, DoubleReply, PairsReply, type Reply } from '../../redis/resp/reply.ts';
-import { elementKinds } from '../../storage/engine/element-keys.ts';
 import { crossShardStoreHandler, type SetOperationResult } from '../collections/cross-shard.ts';
-import { atomicOnKeys, elementsToRead, storeElements } from '../collections/elements.ts';
+import { atomicOnKeys, storeElements } from '../collections/elements.ts';
 import { mapWithHeartbeats, sortWithHeartbeats } from '../collections/heartbeat-loops.ts';
 import {
   setDifference as differenceOfSets,
   fetchSetSources,
+  readSetSources,
   type SetOperation,
   type SetView,
 } from '../collections/set-sources.ts';
 import type { CommandContext, Handler } from '../core/command.ts';
-import { isCollection } from '../keyspace/access.ts';
 import { keysAfterNumkeys } from '../metadata/command-metadata.ts';
 import { sortedSetEvent } from '../notifications/notifier.ts';
 import {
@@ -123,25 +122,19 @@ function readSources(
   call: CommandContext,
   args: readonly Buffer[],
   countAt: number,
+  name: SetOperation,
 ): readonly SetView[] {
-  const keys = keysToCombine(args, countAt);
-  return keys.map((key) => elementsToRead(call, key, kindOf(call, key)));
+  return readSetSources(call, keysToCombine(args, countAt), name, 'sets or sorted sets');
 }
 
-/** Fetches each input from its owners. Used when no single node owns all input keys. */
+/** Fetches each input from its owners. Used when no node can run a transaction. */
 function fetchSources(
   call: CommandContext,
   args: readonly Buffer[],
   countAt: number,
   name: SetOperation,
-): Promise<readonly SetView[]> {
+): MaybePromise<readonly SetView[]> {
   return fetchSetSources(call, keysToCombine(args, countAt), name, 'sets or sorted sets');
-}
-
-function kindOf({ coordinator, session }: CommandContext, key: Buffer): 'set' | 'sortedSet' {
-  // Inside a transaction, reads return synchronously.
-  const visible = coordinator.read(session.db, key, { borrows: true }) as VisibleValue | undefined;
-  return isCollection(visible) && visible?.bytes[0] === elementKinds.set ? 'set' : 'sortedSet';
 }
 
 interface Result extends SortedSetMember {
@@ -216,7 +209,7 @@ export function createZsetOperationHandler(name: SetOperation): Handler {
   };
   return atomicOnKeys(
     (args) => keysAfterNumkeys(args, 1),
-    (call, args) => toReply(call, readSources(call, args, 1), args),
+    (call, args) => toReply(call, readSources(call, args, 1, name), args),
     async (call, args) => toReply(call, await fetchSources(call, args, 1, name), args),
   );
 }
@@ -242,7 +235,7 @@ export function createZsetStoreHandler(name: SetOperation): Handler {
   return atomicOnKeys(
     keysOf,
     (call, args) => {
-      const result = compute(call, readSources(call, args, 2), args);
+      const result = compute(call, readSources(call, args, 2, name), args);
       return storeElements(call, argument(args, 1), result.kind, result.elements, result.event);
     },
     crossShardStoreHandler(keysOf, async (call, args) =>
@@ -254,7 +247,7 @@ export function createZsetStoreHandler(name: SetOperation): Handler {
 /** `ZINTERCARD numkeys key [key ...] [LIMIT limit]`. A limit of 0 means unlimited. */
 export const zintercard: Handler = atomicOnKeys(
   (args) => keysAfterNumkeys(args, 1),
-  (call, args) => countIntersection(readSources(call, args, 1), args),
+  (call, args) => countIntersection(readSources(call, args, 1, 'inter'), args),
   async (call, args) => countIntersection(await fetchSources(call, args, 1, 'inter'), args),
 );
 

@@ -23,6 +23,7 @@ import {
   parseClampedInteger,
   retainArguments,
 } from '../protocol/arguments.ts';
+import { anyKeyIsRemote, runSubcommand } from '../transactions/key-operations.ts';
 import { type ConsumerGroup, requireConsumerGroup } from './consumer-group.ts';
 import { deliverNewEntries, redeliverPending, streamEntriesAfter } from './delivery.ts';
 import { xrevrange } from './entry-commands.ts';
@@ -130,6 +131,19 @@ function readStreams(call: CommandContext, request: ReadRequest): Reply {
   return found.length === 0 ? nullArray : new GroupedReply(found);
 }
 
+/** Like `readStreams`, in a cross-group transaction. An error rolls back the earlier streams. */
+function readOnCoordinators(
+  call: CommandContext,
+  args: readonly Buffer[],
+  request: ReadRequest,
+): Reply {
+  const found = request.keys.flatMap((_, at) => {
+    const reply = runSubcommand(call, singleStreamRequest(args, request, at));
+    return reply instanceof GroupedReply ? reply.entries : [];
+  });
+  return found.length === 0 ? nullArray : new GroupedReply(found);
+}
+
 /** One of the streams named in the request. */
 interface Source {
   readonly key: Buffer;
@@ -184,12 +198,13 @@ function readHandler(forGroup: boolean): Handler {
     parseReadRequest(args, forGroup).keys;
   const run: Handler = (call, args) => {
     const request = parseReadRequest(args, forGroup);
+    if (anyKeyIsRemote(call, request.keys)) return readOnCoordinators(call, args, request);
     if (forGroup) for (const key of request.keys) recordWriteForWait(call, call.session.db, key);
     return readStreams(call, request);
   };
   const readOneStream = atomicOnKeys(keysOf, run);
   /**
-   * Reads streams that have no common owner one by one. Entries already delivered to the consumer
+   * Reads the streams one by one, without a transaction. Entries already delivered to the consumer
    * are returned even if a later stream fails.
    */
   const readSequentially = async (

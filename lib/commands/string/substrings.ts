@@ -10,7 +10,13 @@ import type { Command, Handler } from '../core/command.ts';
 import { isCollection, lookUpAny, lookUpString, updateKey } from '../keyspace/access.ts';
 import { readEach } from '../keyspace/fan-out.ts';
 import { firstArgumentKey, firstTwoArgumentKeys } from '../metadata/command-metadata.ts';
-import { argument, OptionReader, parseClampedInteger } from '../protocol/arguments.ts';
+import {
+  argument,
+  firstTwoKeys,
+  OptionReader,
+  parseClampedInteger,
+} from '../protocol/arguments.ts';
+import { isolatedRead } from '../transactions/multi-key.ts';
 import { lcsTableBytes, longestCommonSubsequence } from './lcs.ts';
 import { singleUpdateEdit } from './string-edits.ts';
 
@@ -180,6 +186,6 @@ export const substringCommands: readonly Command[] = [
     since: '7.0.0',
     summary: 'Find longest common substring',
     syntax: 'key1 key2 [LEN] [IDX] [MINMATCHLEN min-match-len] [WITHMATCHLEN]',
-    handler: lcs,
+    handler: isolatedRead(lcs, firstTwoKeys),
   },
 ];

@@ -1,7 +1,6 @@
 /**
  * Runs commands atomically: the commands of an EXEC or a script, or one multi-key command such as
- * RENAME or MSETNX. They run as a transaction on a node that can update all their keys. If there is
- * no such node, the `crossShard` fallback runs instead.
+ * RENAME or MSETNX.
  */
 
 import { assert } from '../../base/assert.ts';
@@ -22,7 +21,12 @@ import { copyArguments } from '../protocol/arguments.ts';
 import { RelayedResult, toErrorReply } from '../protocol/errors.ts';
 import type { Session } from '../session/session.ts';
 import { BlindWrites } from './blind-writes.ts';
-import { createCrossShardRejection, noCommonOwnerError } from './cross-shard.ts';
+import {
+  createCrossShardRejection,
+  noCommonOwnerError,
+  requireAtomicityWaiver,
+} from './cross-shard.ts';
+import { remoteKeyOf, runOnCoordinator } from './key-operations.ts';
 
 /**
  * Creates the context for a command inside a transaction. The fields are listed explicitly because
@@ -93,7 +97,9 @@ export function runInTransaction(
   const hasVisibleEffects = keys === undefined && takesEffectOnCommit !== true && !entry.isScript;
   if (txn.isSpeculative && hasVisibleEffects) throw notLoaded;
   const mark = txn.mark();
-  const run = (): Reply => txn.once(() => entry.run(call, args));
+  const remoteKey = remoteKeyOf(call, entry, args);
+  const shipped = remoteKey && ((): Reply => runOnCoordinator(call, remoteKey, entry, args));
+  const run = (): Reply => txn.once(() => entry.run(call, args, shipped));
   // Each attempt starts as the original user, so AUTH and HELLO must run again.
   const runsOnce = hasVisibleEffects && entry.notInScripts && !entry.withoutAuth;
   // MONITOR shows the final attempt, including commands whose replies were cached by an earlier
@@ -159,8 +165,8 @@ export interface AtomicHandlerOptions {
 
 /**
  * Wraps `handler` so that it updates the keys returned by `keysOf` atomically, in a transaction
- * with synchronous reads and writes. If the keys have no common owner, which is possible with more
- * than N members, `crossShard` runs key by key instead.
+ * with synchronous reads and writes. If no node can run the transaction, `crossShard` may run key by
+ * key instead (see `requireAtomicityWaiver`).
  */
 export function atomicHandler(
   handler: Handler,
@@ -189,11 +195,14 @@ export function atomicHandler(
       traits,
       remote: mayForward ? new RemoteBatch(call, batch, unwrapSingleReply) : undefined,
       target: targetOf && pooledCopy(targetOf(args)),
-      otherwise: () => crossShard(call, copyArguments(args)),
+      otherwise: () => {
+        if (keys.length > 1) requireAtomicityWaiver(call);
+        return crossShard(call, copyArguments(args));
+      },
     };
     const result = submitTransaction(call, options, (txn) =>
       withForkedContexts(session, txn, () =>
-        txn.once(() => handler(contextInTransaction(call, txn), args)),
+        txn.once(() => runAlone(contextInTransaction(call, txn), handler, args)),
       ),
     );
     // Until it has executed, the transaction may run after the request buffer has been reused.
@@ -201,6 +210,18 @@ export function atomicHandler(
     return result;
   };
   return (call, args) => (call.txn === undefined ? submit(call, args) : handler(call, args));
+}
+
+/** Runs a command that forms a transaction by itself. */
+function runAlone(
+  call: CommandContext,
+  handler: Handler,
+  args: readonly Buffer[],
+): MaybePromise<Reply> {
+  const entry =
+    call.txn?.mayHaveRemoteKeys === true ? call.canonicalCommands.find(args) : undefined;
+  const key = entry && remoteKeyOf(call, entry, args);
+  return entry && key ? runOnCoordinator(call, key, entry, args) : handler(call, args);
 }
 
 /**

@@ -1,13 +1,15 @@
 /**
- * Errors for commands whose keys must be updated atomically when no node can do so. The condition
- * is permanent if the keys have no common owner, and temporary if their common owners are down.
+ * Errors for commands whose keys must be updated atomically when no node can do so: too many owners
+ * are down, or the keys have no common owner and some members predate cross-group transactions.
  */
 
 import { RedisError } from '../../base/errors.ts';
 import type { DatabaseKey } from '../../replication/transactions/transaction.ts';
 import type { CommandContext, Handler, QueuedCommand } from '../core/command.ts';
+import { commandPolicy } from '../keyspace/sloppy-commands.ts';
 
 const ownersDownError = 'CLUSTERDOWN need 1 node that owns all keys, 0 reachable';
+const noQuorumError = 'CLUSTERDOWN too few owners of a key in this transaction are reachable';
 const contextTrackingError =
   'ERR with DYN.CONTEXT TRACK on, this command must be sent to an owner of its keys';
 
@@ -23,7 +25,7 @@ const standaloneCommands: ReadonlySet<string> = new Set(
 );
 
 export function noCommonOwnerError(what: 'command' | 'function' | 'script'): string {
-  return `CROSSSLOT no node owns all keys of this ${what}: use the same {hash tag} in their names`;
+  return `CROSSSLOT no node owns all keys of this ${what}: upgrade all members, or use a {hash tag}`;
 }
 
 /** Throws the appropriate error. `text` is used if the keys have no common owner. */
@@ -35,20 +37,45 @@ export function throwCrossShardError(
   const names = keys.map(({ key }) => key);
   const isRemote = typeof deps.keyspace.transactions.nodeFor(session.db, names) === 'object';
   if (session.contexts !== undefined && isRemote) throw new RedisError(contextTrackingError);
-  const areDown = deps.keyspace.transactions.haveCommonOwner(keys);
-  throw new RedisError(areDown ? ownersDownError : text);
+  const { transactions } = deps.keyspace;
+  if (transactions.haveCommonOwner(keys)) throw new RedisError(ownersDownError);
+  throw new RedisError(transactions.spansGroups ? noQuorumError : text);
 }
 
 /**
- * Rejects the whole transaction if one of its commands would fail because all owners of its key are
- * down.
+ * Called when no node can run a transaction. Throws unless its commands may run key by key: during an
+ * upgrade, or for availability outside strict mode.
+ */
+export function requireAtomicityWaiver(call: CommandContext, isWatching = false): void {
+  if (call.deps.keyspace.transactions.spansGroups && (isWatching || isStrictCall(call)))
+    throw new RedisError(noQuorumError);
+}
+
+export function isStrictCall({ coordinator, policy, session }: CommandContext): boolean {
+  return policy.strict ?? coordinator.quorum(session.db).strict;
+}
+
+/**
+ * Rejects the whole transaction if one of its commands would fail because owners of its key are down.
  */
 export function requireLiveOwners(call: CommandContext, queue: readonly QueuedCommand[]): void {
   for (const command of queue) {
     const [name = ''] = command.entry.fullName.split('|');
     const keys = standaloneCommands.has(name) ? [] : command.entry.keysOf(command.args);
     if (anyKeyLacksLiveOwner(call, keys)) throw new RedisError(ownersDownError);
+    if (lacksWriteQuorum(call, command)) throw new RedisError(noQuorumError);
   }
+}
+
+function lacksWriteQuorum(
+  { coordinator, deps, session }: CommandContext,
+  { entry, args }: QueuedCommand,
+): boolean {
+  const { transactions } = deps.keyspace;
+  if (!transactions.spansGroups || !entry.mayWrite || entry.pathOf(args) === 'overwrite')
+    return false;
+  if (commandPolicy(coordinator, session, entry, args).sloppy !== 'nowhere') return false;
+  return !transactions.haveQuorums(session.db, entry.keysOf(args), session);
 }
 
 /** True if all owners of any of the keys are down, and no fallback may replace them. */

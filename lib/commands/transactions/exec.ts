@@ -1,6 +1,6 @@
 /**
- * Runs the commands of an EXEC as one transaction. If no node owns all their keys, they run
- * sequentially without atomicity (sequential-exec.ts).
+ * Runs the commands of an EXEC as one transaction. If no node can, they are refused, or run
+ * sequentially where `requireAtomicityWaiver` allows it (sequential-exec.ts).
  */
 
 import { appendItem } from '../../base/arrays.ts';
@@ -24,7 +24,7 @@ import {
   withForkedContexts,
 } from './atomic-handler.ts';
 import { BlindWrites } from './blind-writes.ts';
-import { requireLiveOwners } from './cross-shard.ts';
+import { requireAtomicityWaiver, requireLiveOwners } from './cross-shard.ts';
 import { watchedKeysChanged } from './key-versions.ts';
 import { collectExecReply, startSequentialExec } from './sequential-exec.ts';
 
@@ -50,6 +50,7 @@ export function runExec(
     const keys = keysOf(session.db, watched, queue).map(({ key }) => key);
     if (maySplit && deps.keyspace.transactions.nodeFor(session.db, keys) !== 'cross-shard')
       return forwardDataCommands(call, watched, queue);
+    requireAtomicityWaiver(call, watched.length > 0);
     requireLiveOwners(call, queue);
     return collectExecReply(startSequentialExec(call, watched, queue));
   };

@@ -8,7 +8,9 @@ import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
+import { msToClockTicks } from '../../model/causal/hybrid-clock.ts';
 import type { Record } from '../../model/causal/record.ts';
+import type { Dot } from '../../model/causal/version-vector.ts';
 import { coversDot, type VersionVector } from '../../model/causal/version-vector.ts';
 import { holdsCollection, liveSiblings, visibleSibling } from '../../model/causal/visibility.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
@@ -16,11 +18,13 @@ import { type CommandContext, type Handler, wallMsOf } from '../core/command.ts'
 import { readEach } from '../keyspace/fan-out.ts';
 import { argument, firstKey } from '../protocol/arguments.ts';
 import { Session, type WatchedKey } from '../session/session.ts';
-import { atomicHandler } from './atomic-handler.ts';
+import { atomicHandler, currentTransaction } from './atomic-handler.ts';
 import { issueContentStamp } from './content-stamps.ts';
+import { inDatabase, keyOperation } from './key-operations.ts';
 
 const missingPrefix = 'nothing ';
 const purgedPrefix = `${missingPrefix}:`;
+const maxClockLeadMs = 60_000;
 const commandName = Buffer.from('DYN.VERSION');
 
 export function currentKeyVersion(
@@ -28,6 +32,7 @@ export function currentKeyVersion(
   db: number,
   key: Buffer,
 ): MaybePromise<string> {
+  if (call.txn?.isRemote(key) === true) return inDatabase(call, db, () => remoteVersion(call, key));
   const owned = ownedCopy(key);
   return andThen(
     call.coordinator.readRecord(db, owned, { strict: call.policy.strict }),
@@ -52,6 +57,10 @@ export function currentKeyVersion(
   );
 }
 
+const remoteVersion = keyOperation('version', (call, key): string =>
+  currentTransaction(call).once(() => currentKeyVersion(call, call.session.db, key)),
+);
+
 /**
  * True if the key changed between two versions. The record's version vector is not compared: an
  * owner that was down may know of additional older writes, and tombstones are eventually purged. It
@@ -60,11 +69,26 @@ export function currentKeyVersion(
  */
 function versionsDiffer(before: string, now = ''): boolean {
   const isMissing = before.startsWith(missingPrefix) && now.startsWith(missingPrefix);
-  if (isMissing) return newestTimestamp(now) > newestTimestamp(before);
+  if (isMissing) return hasExistedBetween(before, now);
   const [was, is] = [parseVersion(before), parseVersion(now)];
   if (was.state !== is.state) return true;
   if (was.stamp !== '' && was.stamp === is.stamp) return false;
   return was.size !== is.size || !is.writes.every((dot) => coversDot(was.writes, dot));
+}
+
+/** A write's timestamp can be lower than an earlier one from a node whose clock was ahead. */
+function hasExistedBetween(before: string, now: string): boolean {
+  const [newest, seen] = [newestTimestamp(before), parseDots(before)];
+  const isNew = (dot: Dot): boolean =>
+    dot.timestamp > newest - msToClockTicks(maxClockLeadMs) && !coversDot(seen, dot);
+  return newestTimestamp(now) > newest || (seen.length > 0 && parseDots(now).some(isNew));
+}
+
+function parseDots(text: string): VersionVector {
+  return [...text.matchAll(/(\d+):(\d+)/g)].map(([, actor, timestamp]) => ({
+    actor: Number(actor),
+    timestamp: Number(timestamp),
+  }));
 }
 
 interface ParsedVersion {
@@ -79,11 +103,7 @@ interface ParsedVersion {
 function parseVersion(version: string): ParsedVersion {
   const [head = '', dots = '', stamp = ''] = version.split('|');
   const [, siblings, isVisible, size] = head.split(' ');
-  const writes = [...dots.matchAll(/(\d+):(\d+)/g)].map(([, actor, timestamp]) => ({
-    actor: Number(actor),
-    timestamp: Number(timestamp),
-  }));
-  return { state: `${siblings} ${isVisible}`, size, writes, stamp };
+  return { state: `${siblings} ${isVisible}`, size, writes: parseDots(dots), stamp };
 }
 
 function newestTimestamp(version: string): Timestamp {

@@ -1,6 +1,7 @@
 /**
  * Makes MSET, DEL, MGET and EXISTS atomic where that costs no availability: on a single node, and for
- * keys of one group while its majority quorums are reachable. Otherwise they run key by key.
+ * keys of one group while its majority quorums are reachable. Otherwise they run key by key, except
+ * in strict mode.
  */
 
 import { hasCode, isUnavailable, StoreError } from '../../base/errors.ts';
@@ -31,7 +32,13 @@ import { countLookup } from '../keyspace/access.ts';
 import { isDefiniteFailure, writeEach } from '../keyspace/fan-out.ts';
 import { recordWriteForWait } from '../keyspace/key-effects.ts';
 import { argument, retainArguments } from '../protocol/arguments.ts';
-import { contextInTransaction, submitTransaction, unwrapSingleReply } from './atomic-handler.ts';
+import {
+  atomicHandler,
+  contextInTransaction,
+  submitTransaction,
+  unwrapSingleReply,
+} from './atomic-handler.ts';
+import { isStrictCall } from './cross-shard.ts';
 
 /** A transaction holds the old values of all its keys in memory, and executes in one tick. */
 const maxTransactionKeys = 1024;
@@ -41,6 +48,8 @@ const maxRingWriteBytes = 16 * 1024 * 1024;
 const unlockedRetryMs = 80;
 
 const readTraits: TransactionTraits = { declaresAllKeys: true };
+/** For writes of any size and on any keys. */
+const generalTraits: TransactionTraits = { declaresAllKeys: true };
 
 export interface MultiKeyWrite {
   /** The number of arguments for each key, including the key. */
@@ -80,8 +89,10 @@ export function writeAtomically(
       : writeLocally(call, args, write, access);
   }
   const bytes = args.reduce((sum, { length }) => sum + length, 0);
-  return bytes <= maxRingWriteBytes && isOneGroup(call, keys, access)
-    ? writeInRing(call, retainArguments(args), write)
+  if (bytes <= maxRingWriteBytes && isOneGroup(call, keys, access))
+    return writeInRing(call, retainArguments(args), write);
+  return mustBeAtomic(call)
+    ? writeInRing(call, retainArguments(args), { ...write, traits: generalTraits })
     : write.handler(call, args);
 }
 
@@ -99,8 +110,8 @@ function isOneGroup(
   return keys.length <= maxTransactionKeys && access.isAvailableGroup(session.db, keys, session);
 }
 
-function isStrictCall({ coordinator, policy, session }: CommandContext): boolean {
-  return policy.strict ?? coordinator.quorum(session.db).strict;
+function mustBeAtomic(call: CommandContext): boolean {
+  return isStrictCall(call) && call.deps.keyspace.transactions.spansGroups;
 }
 
 function writeInRing(
@@ -214,14 +225,16 @@ export function readAtomically(
 ): MaybePromise<Reply> {
   const { deps, session } = call;
   const access = deps.cluster.isMultiNode && borrowedArgs.length > 2 && multiKeyAccessOf(call);
-  if (!access || !isOneGroup(call, borrowedArgs.slice(1), access))
-    return read.handler(call, borrowedArgs);
+  const isGroup = access && isOneGroup(call, borrowedArgs.slice(1), access);
+  if (!access || !(isGroup || mustBeAtomic(call))) return read.handler(call, borrowedArgs);
   const args = retainArguments(borrowedArgs);
+  if (!isGroup) return readLocked(call, args, read);
   const keys = args.slice(1);
   const readUnlocked = (): MaybePromise<AtomicReadResult> =>
     access.readGroup(session.db, keys, session.r, call.policy?.strict);
   const toReply = (result: AtomicReadResult): MaybePromise<Reply> => {
-    if (typeof result === 'string') return read.handler(call, args);
+    if (typeof result === 'string')
+      return mustBeAtomic(call) ? readLocked(call, args, read) : read.handler(call, args);
     for (let at = 0; at < keys.length; at += 1) countLookup(call, argument(keys, at), result[at]);
     return read.toReply(call, result, keys);
   };
@@ -232,6 +245,44 @@ export function readAtomically(
       typeof outcome === 'object' && 'reply' in outcome ? outcome.reply : toReply(outcome),
     );
   });
+}
+
+/** A reply that is too large for a transaction is streamed, key by key. */
+function readLocked(
+  call: CommandContext,
+  args: readonly Buffer[],
+  { handler }: MultiKeyRead,
+): MaybePromise<Reply> {
+  const reply = submit(
+    call,
+    () => args,
+    { step: 1, traits: readTraits },
+    (inside) => handler(inside, args),
+  );
+  return andThen(reply, (whole) => (whole === oversizedReply ? handler(call, args) : whole));
+}
+
+/**
+ * Wraps a command that computes its reply from several strings, such as LCS, so that it sees them at
+ * one moment. Outside strict mode, it uses plain reads if the transaction is refused.
+ */
+export function isolatedRead(
+  handler: Handler,
+  keysOf: (args: readonly Buffer[]) => readonly Buffer[],
+): Handler {
+  const inTransaction = atomicHandler(handler, keysOf);
+  return (call, borrowedArgs) => {
+    if (call.txn !== undefined || !call.deps.cluster.isMultiNode || keysOf(borrowedArgs).length < 2)
+      return handler(call, borrowedArgs);
+    const args = retainArguments(borrowedArgs);
+    return recover(
+      () => inTransaction(call, args),
+      (error) => {
+        if (!isUnavailable(error) || isStrictCall(call)) throw error;
+        return handler(call, args);
+      },
+    );
+  };
 }
 
 /**

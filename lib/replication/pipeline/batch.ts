@@ -6,6 +6,7 @@
 import { fastFlatMap } from '../../base/arrays.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { OperationCohort } from '../../cluster/leadership/in-flight.ts';
+import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import { distinctKeys } from '../../storage/records/record-key.ts';
 import type { Lease } from './leases.ts';
@@ -17,6 +18,8 @@ export const maxBatchSize = 300;
 /** The same limit for requests with many keys. A single request may have more. */
 const maxBatchKeys = 8192;
 
+const none: readonly never[] = [];
+
 /** The holder of a batch's locks. */
 export interface BatchOwner {
   /** Called once, when every request of the batch has executed, failed or been deferred. */
@@ -24,15 +27,19 @@ export interface BatchOwner {
 }
 
 export class Batch {
-  readonly requests: readonly WriteRequest[];
-  readonly first: WriteRequest;
+  requests: readonly WriteRequest[] = none;
+  first: WriteRequest;
   readonly isOrdered: boolean;
   /** The distinct keys of the requests. */
-  readonly recordKeys: readonly RecordKey[];
+  recordKeys: readonly RecordKey[] = none;
+  /** The keys that this node loads. A cross-group transaction leaves the others to their coordinators. */
+  localKeys: readonly RecordKey[] = none;
   /** The highest R among the requests that read, and whether any uses the default. */
-  readonly maxR: number = 0;
-  readonly usesDefaultR: boolean = false;
-  readonly usesSummaries: boolean = true;
+  maxR = 0;
+  usesDefaultR = false;
+  usesSummaries = true;
+  /** The time for expiry, if it must stay the same over several runs. */
+  nowMs: number | undefined;
   /** The holder of the locks, or undefined if the batch executes without any. */
   readonly owner: BatchOwner | undefined;
   /** Set if the keys were locked through a lease. */
@@ -53,10 +60,17 @@ export class Batch {
   resumeAfter: MaybePromise<void> = undefined;
 
   constructor(requests: readonly WriteRequest[], owner: BatchOwner | undefined) {
-    this.requests = requests;
     this.first = requests[0] as WriteRequest;
     this.owner = owner;
     this.isOrdered = this.first.isOrdered;
+    this.restart(requests);
+  }
+
+  /** Continues with these requests under the same locks, which must cover their keys. */
+  restart(requests: readonly WriteRequest[]): void {
+    this.requests = requests;
+    this.first = requests[0] as WriteRequest;
+    this.deferred = undefined;
     for (const { access, isOrdered, r, usesSummaries } of requests) {
       this.usesSummaries &&= usesSummaries;
       if (access !== 'modify' && !isOrdered) continue;
@@ -67,6 +81,13 @@ export class Batch {
       requests.length === 1
         ? this.first.recordKeys
         : distinctKeys(fastFlatMap(requests, ({ recordKeys }) => recordKeys));
+    this.localKeys = this.recordKeys;
+  }
+
+  /** Leaves the keys that this node does not own out of the load. */
+  excludeRemoteKeys(ring: Pick<RingView, 'isOwner'>): void {
+    if (this.requests.length > 1 || !this.first.maySpanGroups) return;
+    this.localKeys = this.recordKeys.filter(({ slot }) => ring.isOwner(slot));
   }
 
   defer(request: WriteRequest): void {

@@ -8,6 +8,7 @@ import { runWithCallbacks } from '../../base/maybe-promise.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import { majorityOf } from '../../cluster/membership/paxos.ts';
+import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { DamageTracker } from '../coordinator/common/damage-tracker.ts';
 import type { OperationSettings, TermsView } from '../coordinator/common/deps.ts';
@@ -87,6 +88,40 @@ export class Claimer {
     });
   }
 
+  /** Adds slots to the claim of a batch that has written nothing. Resolves with false on contention. */
+  async extend(batch: Batch, recordKeys: readonly RecordKey[]): Promise<boolean> {
+    const { claimed, consensus, counts } = this.#deps;
+    const { ordered, unclaim } = batch;
+    if (ordered === undefined) return false;
+    const held = new Set(ordered.claim.slots);
+    const slots = distinctSlots(recordKeys).filter((slot) => !held.has(slot));
+    if (slots.length > 0 && !claimed.areFree(slots)) return false;
+    void claimed.lock(slots);
+    batch.unclaim = () => {
+      unclaim?.();
+      claimed.release({ lockIds: slots });
+    };
+    let claim: Claim = { layout: ordered.claim.layout, slots, ballots: [] };
+    try {
+      if (slots.length > 0)
+        ({ claim } = await consensus.proposer.elect({
+          slots,
+          retriedSlots: [],
+          lookUps: [],
+          lookBackMs: 0,
+        }));
+    } catch (error) {
+      if (!(error instanceof RoundFailure)) throw error;
+      counts.electionsFailed += 1;
+      return false;
+    }
+    counts.slotElections += slots.length;
+    const { layout } = claim;
+    const ballots = [...ordered.claim.ballots, ...claim.ballots];
+    batch.ordered = new OrderedState({ layout, slots: [...held, ...slots], ballots }, false);
+    return layout === ordered.claim.layout;
+  }
+
   #proceed(batch: Batch, claim: Claim, isComplete: boolean): void {
     batch.ordered = new OrderedState(claim, isComplete);
     this.#onClaimed(batch);
@@ -133,7 +168,7 @@ export class Claimer {
     const { consensus, ring, system } = this.#deps;
     const { batch, slots } = candidate;
     if (!batch.requests.some(({ isPending }) => isPending)) batch.finish();
-    else if (!slots.every((slot) => ring.isOwner(slot))) {
+    else if (!batch.localKeys.every(({ slot }) => ring.isOwner(slot))) {
       for (const request of batch.requests) request.fail(new NotCoordinator());
       batch.finish();
     } else if (!consensus.hasQuorum(slots) && ring.awaitsNewcomers) this.#retry(candidate);
@@ -187,7 +222,9 @@ export class Claimer {
         continue;
       }
       for (const request of doubtful) this.#resolveDoubt(request, doubtful, receipts, election);
-      const isComplete = slots.every((slot) => holdings.ballotOf(slot, generation) !== 0);
+      const isComplete = batch.localKeys.every(
+        ({ slot }) => holdings.ballotOf(slot, generation) !== 0,
+      );
       if (!isComplete) counts.incompleteLoads += 1;
       const own = {
         layout: claim.layout,

@@ -20,7 +20,7 @@ import { hasUnseenWinner } from '../coordinator/common/update-core.ts';
 import type { UnackedPops } from '../transactions/unacked-pops.ts';
 import type { CommittedRecord, CommittedTransaction } from './commit-messages.ts';
 import { commitStatus, decodeCommits } from './commit-messages.ts';
-import type { LeaseGrantor } from './leases.ts';
+import type { LeaseGrantor } from './lease-grantor.ts';
 
 export interface CommitServiceDeps {
   readonly grantor: Pick<LeaseGrantor, 'trackCommit'>;

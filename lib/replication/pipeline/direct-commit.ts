@@ -20,18 +20,18 @@ import type { PopEntry } from '../transactions/pop-messages.ts';
 import type { UnackedPops } from '../transactions/unacked-pops.ts';
 import type { Commit, ExecutedTransaction } from './commit.ts';
 import { groupFlushes, newMemberNotReadyError } from './commit.ts';
-import type { QuorumCommitDeps } from './quorum-commit.ts';
+import { type CrossGroupCommitDeps, commitGroups, splitByGroup } from './cross-group-commit.ts';
 import { QuorumCommit } from './quorum-commit.ts';
 import { deferLocalWrite, Replication } from './replication.ts';
 import { allowsSloppyQuorum, sloppyQuorumError } from './sloppy-quorum.ts';
 import type { WriteRequest } from './write-request.ts';
 import { requestTimeoutError } from './write-request.ts';
 
-export interface DirectCommitDeps extends QuorumCommitDeps {
+export interface DirectCommitDeps extends CrossGroupCommitDeps {
   readonly leadership: LeadershipView;
   readonly newestTimestamp: () => Timestamp;
   readonly store: Store;
-  readonly unackedPops: Pick<UnackedPops, 'trackCoordinated'>;
+  readonly unackedPops: Pick<UnackedPops, 'create' | 'trackCoordinated'>;
 }
 
 export class DirectCommit implements Commit {
@@ -48,16 +48,21 @@ export class DirectCommit implements Commit {
     if (executed.batch?.hintTarget !== undefined) this.#admitOnFallback(executed);
     const pop = this.#trackPop(executed);
     const reads = this.awaitReads(executed);
-    if (rows.length > 0 && flushes.size === 0 && reads === undefined) {
+    const groups = splitByGroup(this.#deps, executed);
+    if (rows.length > 0 && flushes.size === 0 && reads === undefined && groups === undefined) {
       new QuorumCommit(this.#deps, executed, w, pop, executed).start();
       return;
     }
     const parts = reads ?? [];
     const write = (): void => {
       parts.push(...this.#sendFlushes(executed));
-      const written = new Deferred<void>();
-      parts.push(rows.length === 0 ? store.committed(read) : written);
-      if (rows.length > 0) new QuorumCommit(this.#deps, executed, w, pop, written).start();
+      if (rows.length === 0) parts.push(store.committed(read));
+      else if (groups !== undefined) parts.push(commitGroups(this.#deps, executed, groups, w, pop));
+      else {
+        const written = new Deferred<void>();
+        parts.push(written);
+        new QuorumCommit(this.#deps, executed, w, pop, written).start();
+      }
     };
     if (flushes.size === 0) write();
     else this.#deps.store.atomically(write);
@@ -99,12 +104,15 @@ export class DirectCommit implements Commit {
   }
 
   #trackPop(executed: ExecutedTransaction): PopEntry | undefined {
-    const { flushes, popped, request } = executed;
+    const { flushes, popped, request, rows } = executed;
     if (popped.length === 0 || flushes.size > 0 || request.recipient === undefined)
       return undefined;
     // The recipient would discard a pop that has exceeded the request timeout.
     if (request.recipient.defersDelivery && !request.isWithin(1)) throw requestTimeoutError();
-    const pop = this.#deps.unackedPops.trackCoordinated(popped);
+    const { unackedPops } = this.#deps;
+    const pop = rows[0]?.isRemote
+      ? unackedPops.create(popped)
+      : unackedPops.trackCoordinated(popped);
     executed.pop = pop.sent;
     return pop;
   }

@@ -66,6 +66,7 @@ export class Execution implements ExecutedTransaction {
   /** Runs the request and the edits. Returns false if the run was speculative. */
   run(txn: TransactionAttempt, edits: readonly WriteRequest[] | undefined): boolean {
     this.value = runRequest(txn, this.request);
+    txn.view.endRun();
     if (this.value === notLoaded) return false;
     if (edits !== undefined)
       this.#edits = edits.map((request) => ({ request, value: runRequest(txn, request) }));
@@ -80,7 +81,9 @@ export class Execution implements ExecutedTransaction {
 
   setWrites(txn: TransactionAttempt, rows: readonly StagedRow[]): void {
     const { view } = txn;
-    this.rows = rows;
+    const { remoteRows } = view;
+    this.rows = remoteRows.length === 0 ? rows : [...rows, ...remoteRows];
+    for (const { row } of remoteRows) view.written.addRemote(row.length);
     this.flushes = this.value instanceof ErrorResult ? noFlushes : view.flushes;
     this.popped = view.popped;
     this.read = this.#isReader() ? view.allStaged : view.stagedRecords;

@@ -18,6 +18,7 @@ import type { MutationResult } from '../../storage/replica/replica.ts';
 import type { StagedRecord } from '../../storage/replica/staged-record.ts';
 import type { UpdateResult } from '../coordinator/common/coordinator.ts';
 import type { LeadershipView } from '../coordinator/common/deps.ts';
+import type { OperationCounts } from '../coordinator/common/operation-counts.ts';
 import { executeUpdate } from '../coordinator/common/update-core.ts';
 import { StepCache } from '../transactions/step-cache.ts';
 import { TransactionAttempt } from '../transactions/transaction-attempt.ts';
@@ -30,13 +31,16 @@ import { Execution } from './execution.ts';
 import { KeyRequest } from './key-request.ts';
 import { lockRetryMs } from './lease-scheduler.ts';
 import type { LoadedRecords } from './loaded-records.ts';
+import { ParticipantRequest } from './participant-request.ts';
 import { completeSloppyRun, createResolution, needsResolution } from './sloppy-execution.ts';
 import { TransactionRequest } from './transaction-request.ts';
+import { hasRemoteKeys } from './transaction-routing.ts';
 import type { RequestWait, WriteRequest } from './write-request.ts';
 import { requestTimeoutError } from './write-request.ts';
 
 export interface ExecutorDeps {
   readonly backends: { readonly singleNode: TransactionBackend; readonly ring: TransactionBackend };
+  readonly counts: OperationCounts;
   readonly leadership: LeadershipView;
   readonly records: ReplicaStore;
   readonly ring: RingView;
@@ -208,6 +212,9 @@ export class Executor {
       records,
       records.recordsFor(request),
       request instanceof TransactionRequest ? request.steps : noSteps,
+      request instanceof TransactionRequest && this.#spansGroups(request)
+        ? request.beginRemoteRun(records.batch.lease)
+        : undefined,
     );
     txn.isSloppy = request.isSloppy;
     const execution = new Execution(this.#context, request, records.batch, records.store);
@@ -226,13 +233,24 @@ export class Executor {
         request.isSingleNode && changed.some(isRemoval) && this.#deps.holdsOnlyCopy();
       if (!request.isSingleNode)
         transport.announceBusy(estimateWorkMs(changed.length, txn.view.written.bytes));
-      execution.setWrites(txn, records.store.stage(changed, isOnlyCopy));
-      if (request.isExtensible) request.extendDeadline(changed.length * recordMs);
+      const rows = records.store.stage(changed, isOnlyCopy);
+      if (request instanceof ParticipantRequest) {
+        request.isCurrent = records.areLocal(request);
+        request.withhold(txn, execution.value, rows);
+      }
+      execution.setWrites(txn, request instanceof ParticipantRequest ? [] : rows);
+      if (isStale && execution.rows.length > 0) throw new NotCoordinator();
+      if (request.isExtensible) request.extendDeadline(execution.rows.length * recordMs);
       execution.commitWith(this.#commit);
+      if (txn.view.usesRemoteKeys) this.#deps.counts.crossGroupTransactions += 1;
     } catch (error) {
       txn.view.revert(0);
       this.#refuse(records.batch, [request, ...(edits ?? [])], error);
     }
+  }
+
+  #spansGroups(request: WriteRequest): boolean {
+    return !request.isSingleNode && request.maySpanGroups && hasRemoteKeys(this.#deps.ring);
   }
 
   #refuse(batch: Batch, requests: readonly WriteRequest[], error: unknown): void {
@@ -255,11 +273,11 @@ export class Executor {
       batch.defer(request);
       return;
     }
+    const mayUseAnyKey = request.isSingleNode || this.#spansGroups(request);
     try {
       request.prepareRerun(
         txn,
-        ({ slot }) =>
-          request.isSingleNode || this.#deps.ring.isOwner(slot) || request.slots.includes(slot),
+        ({ slot }) => mayUseAnyKey || this.#deps.ring.isOwner(slot) || request.slots.includes(slot),
       );
     } catch (error) {
       // Replying may start further requests, which must not see the speculative changes.

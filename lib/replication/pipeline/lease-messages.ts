@@ -4,8 +4,11 @@
  *   acquireLease   lease id u48 | a length-prefixed storage key for each key
  *                  -> varint milliseconds spent waiting for the keys
  *                     | optional varint milliseconds by which the lease is longer than usual
- *   releaseLease   lease id u48
+ *   extendLease    u8 1 if the receiver has granted this lease | the fields of acquireLease
+ *   releaseLease   lease id u48 | optional u8 1 if rows that the receiver staged were committed
  *   renewLease     lease id u48
+ *   hideKeys       commit id u48 | a length-prefixed storage key for each key
+ *   showKeys       commit id u48
  */
 
 import { ByteReader } from '../../base/byte-reader.ts';
@@ -30,6 +33,32 @@ export function decodeLeaseRequest(body: Buffer): {
   const recordKeys: RecordKey[] = [];
   while (!reader.isAtEnd) recordKeys.push(readRecordKey(reader));
   return { leaseId, recordKeys };
+}
+
+export function encodeLeaseExtension(
+  leaseId: number,
+  recordKeys: readonly RecordKey[],
+  isHeld: boolean,
+): Buffer {
+  return Buffer.concat([Buffer.of(Number(isHeld)), encodeLeaseRequest(leaseId, recordKeys)]);
+}
+
+export function decodeLeaseExtension(
+  body: Buffer,
+): ReturnType<typeof decodeLeaseRequest> & { readonly isHeld: boolean } {
+  return { isHeld: body[0] === 1, ...decodeLeaseRequest(body.subarray(1)) };
+}
+
+export function encodeLeaseRelease(leaseId: number, isCommitted: boolean): Buffer {
+  const writer = new ByteWriter(leaseIdBytes + 1).u48(leaseId);
+  return (isCommitted ? writer.byte(1) : writer).finish();
+}
+
+export function decodeLeaseRelease(body: Buffer): {
+  readonly leaseId: number;
+  readonly isCommitted: boolean;
+} {
+  return { leaseId: decodeLeaseId(body), isCommitted: body[leaseIdBytes] === 1 };
 }
 
 export interface LeaseGrant {

@@ -13,11 +13,13 @@ import type { InFlight } from '../../cluster/leadership/in-flight.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { LeadershipView } from '../coordinator/common/deps.ts';
+import { tooFewReplicasError } from '../coordinator/common/quorum-errors.ts';
 import { Batch, maxBatchSize, nextBatchSize } from './batch.ts';
 import type { LeaseClient } from './leases.ts';
 import type { ClaimSlots, SlotQueueEntry } from './slot-queues.ts';
 import { SlotQueues } from './slot-queues.ts';
 import { TransactionRequest } from './transaction-request.ts';
+import { hasRemoteKeys } from './transaction-routing.ts';
 import type { WriteRequest } from './write-request.ts';
 import { distinctSlots } from './write-request.ts';
 
@@ -35,8 +37,8 @@ export interface LeaseSchedulerDeps {
 export const lockRetryMs = 20;
 
 const crossSlotMessage =
-  'CROSSSLOT no node owns all keys of this transaction or script; use the same {hash ' +
-  'tag} in their names';
+  'CROSSSLOT no node owns all keys of this transaction or script; upgrade all members, or use ' +
+  'the same {hash tag} in their names';
 
 class QueuedRequest implements SlotQueueEntry {
   readonly request: WriteRequest;
@@ -86,7 +88,7 @@ export class LeaseScheduler {
   schedule(request: WriteRequest): void {
     const isRerun = request instanceof TransactionRequest && request.reruns > 0;
     const entry = new QueuedRequest(request, undefined, isRerun);
-    if (!request.declaresAllKeys) this.#queues.join([entry]);
+    if (!request.declaresAllKeys || this.#isCrossGroup(request)) this.#queues.join([entry]);
     else if (this.#gathered.push(entry) === 1) {
       // As in a group commit, requests accumulate while the previous batch runs, unless it is slow.
       const { timers } = this.#deps.system;
@@ -111,6 +113,11 @@ export class LeaseScheduler {
     claim: ClaimSlots,
   ): Promise<readonly QueuedRequest[]> {
     const head = queue.slice(0, maxBatchSize);
+    // The logs of remote keys belong to one transaction.
+    for (const { request } of head) {
+      request.runsAlone ||= this.#isCrossGroup(request);
+      if (request.runsAlone) break;
+    }
     head.length = nextBatchSize(head.map(({ request }) => request));
     const rest = queue.slice(head.length);
     for (const { resumeAfter } of head) if (isPromise(resumeAfter)) await resumeAfter;
@@ -122,10 +129,12 @@ export class LeaseScheduler {
       done.resolve();
     };
     const batch = new Batch(requests, { onBatchDone });
-    const isShared = batch.first.declaresAllKeys && batch.first.slots.length > 1;
+    const { first } = batch;
+    const isShared = first.declaresAllKeys && first.slots.length > 1 && !first.runsAlone;
     if (isShared) this.#sharedBatches += 1;
     if (await this.#acquire(batch)) {
       claim(batch.recordKeys.map(({ slot }) => slot));
+      if (hasRemoteKeys(this.#deps.ring)) batch.excludeRemoteKeys(this.#deps.ring);
       for (const { sinceMs, slots } of requests)
         this.#deps.longWaits.recordAll('queue', sinceMs, () => slots);
       this.#onLocked(batch);
@@ -140,16 +149,36 @@ export class LeaseScheduler {
     return [...deferred.map((request) => new QueuedRequest(request, resumeAfter)), ...rest];
   }
 
-  /** Fails a request that is stale or needs keys that this node does not own. */
+  /** Fails a request that is stale or needs keys that this node cannot reach. */
   #mayExecute(request: WriteRequest): boolean {
-    const { ring } = this.#deps;
     if (!request.isPending) return false;
-    const isStale = this.#isStale(request);
-    if (!isStale && this.#owns(request.recordKeys)) return true;
+    const error = this.#isStale(request) ? new NotCoordinator() : this.#keyError(request);
+    if (error !== undefined) request.fail(error);
+    return error === undefined;
+  }
+
+  #keyError(request: WriteRequest): RedisError | undefined {
+    const { ring } = this.#deps;
+    if (this.#owns(request.recordKeys)) return undefined;
     // If its declared keys have moved, the request can be routed to a new owner.
     const hasMoved = !request.slots.every((slot) => ring.isOwner(slot));
-    request.fail(isStale || hasMoved ? new NotCoordinator() : new RedisError(crossSlotMessage));
-    return false;
+    if (!this.#isCrossGroup(request))
+      return hasMoved ? new NotCoordinator() : new RedisError(crossSlotMessage);
+    if (hasMoved && request.slots.length === 1 && request.origin === 'peer')
+      return new NotCoordinator();
+    const isReachable = ({ slot }: RecordKey): boolean => ring.countUp(ring.ownersOf(slot)) > 0;
+    return request.recordKeys.every(isReachable) ? undefined : tooFewReplicasError(1, 0);
+  }
+
+  #isCrossGroup(request: WriteRequest): boolean {
+    return (
+      request.maySpanGroups && hasRemoteKeys(this.#deps.ring) && !this.#owns(request.recordKeys)
+    );
+  }
+
+  /** True if the batch's requests can still run together on this node. */
+  #isExecutable({ first, recordKeys, requests }: Batch): boolean {
+    return requests.length === 1 ? this.#keyError(first) === undefined : this.#owns(recordKeys);
   }
 
   /** True if the execute stage would refuse the request's writes (rule: no stale execution). */
@@ -168,7 +197,7 @@ export class LeaseScheduler {
    */
   async #acquire(batch: Batch): Promise<boolean> {
     const { decisions, inFlight, leases, ring, system } = this.#deps;
-    while (batch.requests.some(({ isPending }) => isPending) && this.#owns(batch.recordKeys)) {
+    while (batch.requests.some(({ isPending }) => isPending) && this.#isExecutable(batch)) {
       if (batch.requests.some((request) => this.#isStale(request))) return false;
       // Just after a layout is retired, two nodes may both consider themselves the coordinator.
       if (!ring.isDisputed) {

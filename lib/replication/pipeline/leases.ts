@@ -1,22 +1,20 @@
 /**
  * Leases give a transaction exclusive write access to its keys. All writes to a key run on its
- * coordinator, so that node grants the lease and queues other writes until it is released. Plain
- * reads are not blocked.
+ * coordinator, so that node grants the lease (lease-grantor.ts) and queues other writes until it is
+ * released. Plain reads are not blocked.
  *
- * To prevent deadlock, leases are acquired in order of coordinator id, and then in slot order. A
- * transaction that discovers another key reacquires all of them. A lease expires for its holder
- * before it expires for its grantor, so a dead or paused holder neither blocks other transactions
- * nor commits. An active holder renews its lease, since reading thousands of keys or running
- * thousands of commands takes time.
+ * To prevent deadlock, a holder waits for grantors in order of their ids. A transaction that
+ * discovers another key takes it only if it is free, and otherwise reacquires all its keys. A lease
+ * expires for its holder before it expires for its grantor, so a dead or paused holder neither
+ * blocks other transactions nor commits. An active holder renews its lease.
  */
 
 import { NotCoordinator, RedisError } from '../../base/errors.ts';
-import { Deferred, type MaybePromise, noop } from '../../base/maybe-promise.ts';
-import type { System, Timer } from '../../base/runtime/interfaces.ts';
-import type { InFlight } from '../../cluster/leadership/in-flight.ts';
-import { estimateWorkMs, postponedPollMs } from '../../cluster/transport/busy-periods.ts';
-import { PeerError, type PeerId, type Transport } from '../../cluster/transport/transport.ts';
+import type { Deferred, MaybePromise } from '../../base/maybe-promise.ts';
+import { noop } from '../../base/maybe-promise.ts';
+import { PeerError } from '../../cluster/transport/transport.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
+import type { StagedRow } from '../../storage/replica/record-store.ts';
 import type {
   LeadershipView,
   OperationSettings,
@@ -26,15 +24,24 @@ import type { RequestBatcher } from '../coordinator/common/request-batcher.ts';
 import { ownerRoutes } from '../coordinator/common/routes.ts';
 import type { Failover } from '../ordered/failover.ts';
 import { transactionKinds } from '../transactions/peer-kinds.ts';
-import type { LeaseGrant } from './lease-messages.ts';
-import { decodeLeaseResponse, encodeLeaseId, encodeLeaseRequest } from './lease-messages.ts';
+import {
+  decodeLeaseResponse,
+  encodeLeaseExtension,
+  encodeLeaseId,
+  encodeLeaseRelease,
+  encodeLeaseRequest,
+} from './lease-messages.ts';
 import type { LockTable } from './lock-table.ts';
 import { distinctSlots } from './write-request.ts';
 
 /** Maximum time for which a holder may use a lease without renewing it. */
 const maxLeaseMs = 500;
+/** Number of renewals per lease duration. */
+const renewals = 4;
+/** Delay before a failed release message is resent. */
+const releaseRetryMs = 20;
 
-interface TimeLimit {
+export interface TimeLimit {
   settings(): Pick<OperationSettings, 'timeoutMs'>;
 }
 
@@ -42,35 +49,13 @@ interface TimeLimit {
  * The lease duration for the holder. Short enough that a transaction queued behind a dead holder
  * does not time out.
  */
-function leaseMs({ settings }: TimeLimit): number {
+export function leaseMs({ settings }: TimeLimit): number {
   return Math.min(maxLeaseMs, settings().timeoutMs / 4);
 }
 
 /** The time after which the grantor reclaims a lease. */
-function reclaimMs(deps: TimeLimit): number {
+export function reclaimMs(deps: TimeLimit): number {
   return 2 * leaseMs(deps);
-}
-
-/** Number of renewals per lease duration. */
-const renewals = 4;
-
-/** Delay before a failed release message is resent. */
-const releaseRetryMs = 20;
-
-/** The lease on all keys of one transaction attempt. */
-export interface Lease {
-  /** Identifies the lease to its grantors. 0 if this node coordinates all the keys. */
-  readonly id: number;
-  /** True if the lease has not expired, so the holder may still execute. */
-  isValid(): boolean;
-  /**
-   * Renews the lease now and resolves once the grantors have responded. Leases are also renewed
-   * periodically.
-   */
-  renew(): MaybePromise<unknown>;
-  /** Returns the member that granted the lease on a key, and that executed its earlier writes. */
-  grantorOf(recordKey: RecordKey): number | undefined;
-  release(): void;
 }
 
 /** The part of a lease that one member has granted. */
@@ -80,116 +65,118 @@ interface LeaseTerm {
   endAtMs: number;
 }
 
-interface LeaseClientDeps extends PeerCallDeps {
+interface LeaseDeps extends PeerCallDeps {
   readonly commitMessages: Pick<RequestBatcher, 'flush'>;
   readonly leadership: LeadershipView;
   readonly failover: Pick<Failover, 'coordinatorOf' | 'untilSilent'>;
 }
 
 export class LeaseClient {
-  readonly #deps: LeaseClientDeps;
+  readonly #deps: LeaseDeps;
   readonly #locks: LockTable;
 
-  constructor(deps: LeaseClientDeps, locks: LockTable) {
+  constructor(deps: LeaseDeps, locks: LockTable) {
     this.#deps = deps;
     this.#locks = locks;
   }
 
   async acquire(recordKeys: readonly RecordKey[], isOrdered = false): Promise<Lease> {
-    const { ring, leadership, system, transport } = this.#deps;
-    const grantors = new Map<number, number>();
-    const byOwner = new Map<number, RecordKey[]>();
-    for (const recordKey of recordKeys) {
-      const owner =
-        (isOrdered ? this.#deps.failover : ring).coordinatorOf(recordKey.slot) ??
-        ownerRoutes(this.#deps, recordKey)[0] ??
-        ring.self;
-      grantors.set(recordKey.slot, owner);
-      const lent = byOwner.get(owner);
-      if (lent === undefined) byOwner.set(owner, [recordKey]);
-      else lent.push(recordKey);
-    }
-    const isOwn = byOwner.size === 0 || (byOwner.size === 1 && byOwner.has(ring.self));
-    const id = isOwn ? 0 : system.random.u48() || 1;
-    const ends: (() => void)[] = [];
-    const release = (): void => {
-      // A grantor must receive the commits before the release.
-      if (!isOwn) this.#deps.commitMessages.flush();
-      for (const end of ends.splice(0)) end();
-    };
-    const terms = new Map<number, LeaseTerm>();
+    const lease = new Lease(this.#deps, this.#locks, isOrdered);
     try {
-      for (const owner of this.#inOrder([...byOwner.keys()])) {
-        const wanted = byOwner.get(owner) ?? [];
-        if (owner === ring.self) {
-          if (leadership.grantsLeases) ends.push(await this.#locks.lock(distinctSlots(wanted)));
-          // This node may have stepped down while it waited for the locks.
-          if (!leadership.grantsLeases) throw new NotCoordinator();
-        } else {
-          ends.push(() => this.#returnTo(owner, id));
-          terms.set(owner, await this.#requestLease(owner, id, wanted, isOrdered));
-        }
-      }
+      await lease.acquire(recordKeys);
     } catch (error) {
-      release();
+      lease.release();
       throw error;
     }
-    const renew = (): MaybePromise<unknown> => this.#renew(id, terms);
-    if (terms.size > 0) {
-      const timer = system.timers.every(leaseMs(this.#deps) / renewals, () => void renew());
-      const renewNow = (): void => {
-        void renew();
-        transport.flush();
-      };
-      ends.push(() => timer.cancel(), leadership.onHeartbeat(renewNow));
-    }
-    const isValid = (): boolean => {
-      const nowMs = system.clock.monotonicMs();
-      return [...terms.values()].every(({ endAtMs }) => nowMs <= endAtMs);
-    };
-    return { id, isValid, renew, release, grantorOf: ({ slot }) => grantors.get(slot) };
+    return lease;
+  }
+}
+
+/** The lease on all keys of one batch. */
+export class Lease {
+  /** Identifies the lease to its grantors. 0 if this node coordinates all the keys. */
+  id = 0;
+  readonly #deps: LeaseDeps;
+  readonly #locks: LockTable;
+  readonly #isOrdered: boolean;
+  /** The grantor of each slot. */
+  readonly #grantors = new Map<number, number>();
+  readonly #terms = new Map<number, LeaseTerm>();
+  /** The members that have been asked for the lease, and whether their rows have been committed. */
+  readonly #asked = new Map<number, boolean>();
+  readonly #cleanups: (() => void)[] = [];
+  /** The batch and its unfinished cross-group commits. */
+  #users = 1;
+
+  constructor(deps: LeaseDeps, locks: LockTable, isOrdered: boolean) {
+    this.#deps = deps;
+    this.#locks = locks;
+    this.#isOrdered = isOrdered;
   }
 
-  /** Sorts by node id, because member numbers differ from node to node. */
-  #inOrder(owners: readonly number[]): readonly number[] {
-    const { ring } = this.#deps;
-    return [...owners].sort((a, b) => (ring.idOf(a) < ring.idOf(b) ? -1 : 1));
+  async acquire(recordKeys: readonly RecordKey[]): Promise<void> {
+    const { leadership, ring } = this.#deps;
+    // Node ids give the same order everywhere, unlike member numbers.
+    const inOrder = [...this.#assignGrantors(recordKeys)].sort(([a], [b]) =>
+      ring.idOf(a) < ring.idOf(b) ? -1 : 1,
+    );
+    for (const [grantor, keys] of inOrder) {
+      if (grantor !== ring.self)
+        await this.#request(
+          grantor,
+          transactionKinds.acquireLease,
+          encodeLeaseRequest(this.id, keys),
+        );
+      else {
+        if (leadership.grantsLeases)
+          this.#cleanups.push(await this.#locks.lock(distinctSlots(keys)));
+        // This node may have stepped down while it waited for the locks.
+        if (!leadership.grantsLeases) throw new NotCoordinator();
+      }
+    }
   }
 
-  async #requestLease(
-    owner: number,
-    id: number,
-    recordKeys: readonly RecordKey[],
-    isOrdered: boolean,
-  ): Promise<LeaseTerm> {
-    const { failover, ring, transport, settings, system } = this.#deps;
-    const askedAtMs = system.clock.monotonicMs();
-    const body = encodeLeaseRequest(id, recordKeys);
-    const peer = ring.idOf(owner);
-    try {
-      const call = transport.call(peer, transactionKinds.acquireLease, body, settings().timeoutMs);
-      const answer = await (isOrdered ? failover.untilSilent(owner, call) : call);
-      const { waitedMs, extraMs } = decodeLeaseResponse(answer);
-      const durationMs = leaseMs(this.#deps) + extraMs;
-      return { durationMs, endAtMs: askedAtMs + waitedMs + durationMs };
-    } catch (error) {
-      if (!(error instanceof PeerError)) throw error;
-      throw new RedisError(
-        `CLUSTERDOWN failed to acquire a key lease from ${ring.nameOf(owner)}: ${error.message}`,
-      );
+  /** Adds the keys if none of them is locked. After a failure, the lease must be released. */
+  async tryExtend(recordKeys: readonly RecordKey[]): Promise<boolean> {
+    const { leadership, ring } = this.#deps;
+    const byGrantor = this.#assignGrantors(
+      recordKeys.filter(({ slot }) => !this.#grantors.has(slot)),
+    );
+    const ownSlots = distinctSlots(byGrantor.get(ring.self) ?? []);
+    if (byGrantor.delete(ring.self)) {
+      if (!leadership.grantsLeases || !this.#locks.areFree(ownSlots)) return false;
+      this.#locks.lock(ownSlots).listen((unlock) => this.#cleanups.push(unlock), noop);
     }
+    const requests = [...byGrantor].map(([grantor, keys]) => {
+      const body = encodeLeaseExtension(this.id, keys, this.#terms.has(grantor));
+      return this.#request(grantor, transactionKinds.extendLease, body);
+    });
+    return (await Promise.allSettled(requests)).every(({ status }) => status === 'fulfilled');
+  }
+
+  /** True if the lease has not expired, so the holder may still execute. */
+  isValid(): boolean {
+    const nowMs = this.#deps.system.clock.monotonicMs();
+    for (const { endAtMs } of this.#terms.values()) if (nowMs > endAtMs) return false;
+    return true;
+  }
+
+  /** Returns the member that granted the lease on a key, and that executed its earlier writes. */
+  grantorOf({ slot }: RecordKey): number | undefined {
+    return this.#grantors.get(slot);
   }
 
   /**
-   * A grantor that has reclaimed its keys rejects the renewal, and the lease keeps its old expiry.
-   * The request times out when the renewed lease would have expired.
+   * Renews the lease now and resolves once the grantors have responded. A grantor that has reclaimed
+   * its keys refuses, and the lease keeps its old expiry.
    */
-  #renew(id: number, terms: ReadonlyMap<number, LeaseTerm>): MaybePromise<unknown> {
+  renew(): MaybePromise<unknown> {
     const { ring, transport, system } = this.#deps;
     const askedAtMs = system.clock.monotonicMs();
-    const answers = [...terms].map(([owner, term]) =>
+    const body = encodeLeaseId(this.id);
+    const answers = [...this.#terms].map(([grantor, term]) =>
       transport
-        .call(ring.idOf(owner), transactionKinds.renewLease, encodeLeaseId(id), term.durationMs)
+        .call(ring.idOf(grantor), transactionKinds.renewLease, body, term.durationMs)
         .then(() => {
           term.endAtMs = askedAtMs + term.durationMs;
         }, noop),
@@ -197,146 +184,92 @@ export class LeaseClient {
     return Promise.all(answers);
   }
 
-  /**
-   * Sends the release, retrying until it is acknowledged or the grantor has reclaimed the lease.
-   */
-  #returnTo(owner: number, id: number, sinceMs = this.#deps.system.clock.monotonicMs()): void {
+  /** Notes that rows may now be stored, so that the grantors that staged them wait for them. */
+  markCommitted(rows: readonly StagedRow[]): void {
+    for (const { isRemote, recordKey } of rows) {
+      const grantor = isRemote && this.grantorOf(recordKey);
+      if (grantor !== undefined) this.#asked.set(grantor, true);
+    }
+  }
+
+  /** Delays the release until `commit` has settled. */
+  holdUntil(commit: Deferred<void>): void {
+    const release = (): void => this.release();
+    this.#users += 1;
+    commit.listen(release, release);
+  }
+
+  release(): void {
+    this.#users -= 1;
+    if (this.#users > 0) return;
+    // A grantor must receive the commits before the release.
+    if (this.id !== 0) this.#deps.commitMessages.flush();
+    for (const [grantor, isCommitted] of this.#asked)
+      this.#sendRelease(grantor, encodeLeaseRelease(this.id, isCommitted));
+    for (const cleanUp of this.#cleanups.splice(0)) cleanUp();
+  }
+
+  #assignGrantors(recordKeys: readonly RecordKey[]): Map<number, RecordKey[]> {
+    const { failover, ring, system } = this.#deps;
+    const byGrantor = new Map<number, RecordKey[]>();
+    for (const recordKey of recordKeys) {
+      const grantor =
+        (this.#isOrdered ? failover : ring).coordinatorOf(recordKey.slot) ??
+        ownerRoutes(this.#deps, recordKey)[0] ??
+        ring.self;
+      this.#grantors.set(recordKey.slot, grantor);
+      if (grantor !== ring.self) this.id ||= system.random.u48() || 1;
+      const keys = byGrantor.get(grantor);
+      if (keys === undefined) byGrantor.set(grantor, [recordKey]);
+      else keys.push(recordKey);
+    }
+    return byGrantor;
+  }
+
+  async #request(grantor: number, kind: number, body: Buffer): Promise<void> {
+    const { failover, ring, transport, settings, system } = this.#deps;
+    const askedAtMs = system.clock.monotonicMs();
+    if (!this.#asked.has(grantor)) this.#asked.set(grantor, false);
+    try {
+      const call = transport.call(ring.idOf(grantor), kind, body, settings().timeoutMs);
+      const answer = this.#isOrdered ? failover.untilSilent(grantor, call) : call;
+      const { waitedMs, extraMs } = await answer.then(decodeLeaseResponse);
+      if (this.#terms.has(grantor) || this.#users === 0) return;
+      // Renewals begin at once, because the next grantor may keep this node waiting.
+      if (this.#terms.size === 0) this.#startRenewing();
+      const durationMs = leaseMs(this.#deps) + extraMs;
+      this.#terms.set(grantor, { durationMs, endAtMs: askedAtMs + waitedMs + durationMs });
+    } catch (error) {
+      if (!(error instanceof PeerError)) throw error;
+      throw new RedisError(
+        `CLUSTERDOWN failed to acquire a key lease from ${ring.nameOf(grantor)}: ${error.message}`,
+      );
+    }
+  }
+
+  #startRenewing(): void {
+    const { leadership, system, transport } = this.#deps;
+    const timer = system.timers.every(leaseMs(this.#deps) / renewals, () => void this.renew());
+    const renewNow = (): void => {
+      void this.renew();
+      transport.flush();
+    };
+    this.#cleanups.push(() => timer.cancel(), leadership.onHeartbeat(renewNow));
+  }
+
+  /** Retries until the release is acknowledged or the grantor has reclaimed the lease. */
+  #sendRelease(
+    grantor: number,
+    body: Buffer,
+    sinceMs = this.#deps.system.clock.monotonicMs(),
+  ): void {
     const { ring, transport, settings, system } = this.#deps;
     const again = (): void => {
       if (system.clock.monotonicMs() < sinceMs + reclaimMs(this.#deps))
-        this.#returnTo(owner, id, sinceMs);
+        this.#sendRelease(grantor, body, sinceMs);
     };
     transport
-      .call(
-        ring.idOf(owner),
-        transactionKinds.releaseLease,
-        encodeLeaseId(id),
-        settings().timeoutMs,
-      )
+      .call(ring.idOf(grantor), transactionKinds.releaseLease, body, settings().timeoutMs)
       .listen(noop, () => system.timers.after(releaseRetryMs, again));
-  }
-}
-
-interface LeaseGrantorDeps extends TimeLimit {
-  readonly system: System;
-  readonly inFlight: InFlight;
-  readonly transport: Pick<Transport, 'busy'>;
-}
-
-interface GrantedLease {
-  readonly isBack: Deferred<void>;
-  readonly extraMs: number;
-  /** Reclaims the lease when it expires. Undefined until the lease is granted. */
-  timer: Timer | undefined;
-  /** The time after which the holder can no longer execute, unless it renews the lease. */
-  useEndsAtMs: number;
-}
-
-/** Grants and tracks leases on the keys that this node coordinates. */
-export class LeaseGrantor {
-  readonly #deps: LeaseGrantorDeps;
-  readonly #locks: LockTable;
-  readonly #granted = new Map<string, GrantedLease>();
-  /** Commits made under a lease that have not been applied locally yet. */
-  readonly #trackCommit = new Map<string, PromiseLike<unknown>>();
-
-  constructor(deps: LeaseGrantorDeps, locks: LockTable) {
-    this.#deps = deps;
-    this.#locks = locks;
-  }
-
-  /** Resolves once the keys are locked for the holder. */
-  async grant(to: PeerId, leaseId: number, recordKeys: readonly RecordKey[]): Promise<LeaseGrant> {
-    const { settings, system, inFlight, transport } = this.#deps;
-    const { clock } = system;
-    const lending = inFlight.begin();
-    const name = `${to}:${leaseId}`;
-    const askedAtMs = clock.monotonicMs();
-    const isBack = new Deferred<void>();
-    const extraMs = estimateWorkMs(recordKeys.length);
-    const lent: GrantedLease = { isBack, extraMs, timer: undefined, useEndsAtMs: askedAtMs };
-    this.#granted.set(name, lent);
-    const unlock = await this.#locks.lock(distinctSlots(recordKeys));
-    this.#extend(lent);
-    const end = (): void => {
-      lent.timer?.cancel();
-      this.#granted.delete(name);
-      lending.end();
-      unlock();
-    };
-    isBack.listen(end, end);
-    const nowMs = clock.monotonicMs();
-    if (transport.busy.cutoffMs(nowMs) - askedAtMs > settings().timeoutMs) {
-      isBack.resolve();
-      throw new RedisError('CLUSTERDOWN timed out waiting for the key lease');
-    }
-    return { waitedMs: nowMs - askedAtMs, extraMs };
-  }
-
-  #extend(lent: GrantedLease): void {
-    const nowMs = this.#deps.system.clock.monotonicMs();
-    lent.useEndsAtMs = nowMs + leaseMs(this.#deps) + lent.extraMs;
-    this.#reclaimAt(lent, nowMs + reclaimMs(this.#deps) + lent.extraMs);
-  }
-
-  /** A busy holder may have begun to execute in time, and have yet to send its commit. */
-  #reclaimAt(lent: GrantedLease, atMs: number): void {
-    const { system, transport } = this.#deps;
-    const leftMs = atMs - system.clock.monotonicMs();
-    lent.timer?.cancel();
-    lent.timer = system.timers.after(leftMs > 0 ? leftMs : postponedPollMs, () => {
-      const nowMs = system.clock.monotonicMs();
-      if (transport.busy.cutoffMs(nowMs) < Math.min(atMs, nowMs)) this.#reclaimAt(lent, atMs);
-      else lent.isBack.resolve();
-    });
-  }
-
-  #takeBackAfter(lent: GrantedLease, ms: number): void {
-    lent.timer?.cancel();
-    lent.timer = this.#deps.system.timers.after(ms, () => lent.isBack.resolve());
-  }
-
-  /** Extends a lease. Throws if it has already ended. */
-  renew(from: PeerId, leaseId: number): void {
-    const lent = this.#granted.get(`${from}:${leaseId}`);
-    if (lent === undefined) throw new RedisError('CLUSTERDOWN the key lease has expired');
-    this.#extend(lent);
-  }
-
-  /**
-   * Reclaims the leases of a member that is down as soon as it can no longer use them. They cannot
-   * be reclaimed sooner, because the member may be partitioned from this node only.
-   */
-  peerDown(member: PeerId): void {
-    const nowMs = this.#deps.system.clock.monotonicMs();
-    for (const [name, lent] of this.#granted) {
-      if (!name.startsWith(`${member}:`)) continue;
-      if (lent.useEndsAtMs <= nowMs) lent.isBack.resolve();
-      else this.#takeBackAfter(lent, lent.useEndsAtMs - nowMs);
-    }
-  }
-
-  /** Ends a lease, but only after the commits made under it have been applied locally. */
-  release(from: PeerId, leaseId: number): void {
-    const name = `${from}:${leaseId}`;
-    const end = (): void => this.#granted.get(name)?.isBack.resolve();
-    const commit = this.#trackCommit.get(name);
-    if (commit === undefined) end();
-    else commit.then(end, end);
-  }
-
-  /**
-   * Registers a commit made under a lease. `applied` resolves once its records are applied locally.
-   */
-  trackCommit(from: PeerId, leaseId: number, applied: PromiseLike<unknown>): void {
-    const name = `${from}:${leaseId}`;
-    // Several transactions may share one lease.
-    const before = this.#trackCommit.get(name);
-    const all = before === undefined ? applied : Promise.allSettled([before, applied]);
-    this.#trackCommit.set(name, all);
-    const forget = (): void => {
-      if (this.#trackCommit.get(name) === all) this.#trackCommit.delete(name);
-    };
-    all.then(forget, forget);
   }
 }

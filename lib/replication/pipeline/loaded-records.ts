@@ -6,6 +6,7 @@
  * commits. Twenty workers that each want the next job in a queue thus request twenty different jobs.
  */
 
+import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import { mergeRecords } from '../../model/causal/record.ts';
 import { haveSameWinner, withoutFlushed } from '../../model/causal/visibility.ts';
@@ -25,6 +26,7 @@ export interface LoadedRecordsDeps {
   readonly locks: LockTable;
   readonly records: ReplicaStore;
   readonly replica: Replica;
+  readonly ring: Pick<RingView, 'isOwner'>;
 }
 
 const noRecords: StagedRecord[] = [];
@@ -87,8 +89,8 @@ export class LoadedRecords implements RecordSource {
 
   /** Opens the batch's keys, and returns false if any of them must be loaded first. */
   openAll(): boolean {
-    this.opened = this.#openEach(this.batch.recordKeys);
-    return this.opened.length === this.batch.recordKeys.length;
+    this.opened = this.#openEach(this.batch.localKeys);
+    return this.opened.length === this.batch.localKeys.length;
   }
 
   /** Returns the current records of a request's keys. */
@@ -106,6 +108,15 @@ export class LoadedRecords implements RecordSource {
 
   guess(recordKey: RecordKey): StagedRecord {
     return this.#openAny(recordKey) ?? this.#deps.records.openSpeculative(recordKey, this.nowMs);
+  }
+
+  isRemote(slot: number): boolean {
+    return !this.#deps.ring.isOwner(slot);
+  }
+
+  isLeased(recordKey: RecordKey): boolean {
+    const { lease, requests } = this.batch;
+    return requests.length === 1 && lease?.grantorOf(recordKey) !== undefined;
   }
 
   /** Leaves the changes of a speculative run visible until `discardSpeculative`. */
@@ -132,12 +143,12 @@ export class LoadedRecords implements RecordSource {
 
   /** A ring must have locked and loaded the key. A single node may use any uncontended key. */
   #mayOpen(recordKey: RecordKey): boolean {
-    const { first, owner, recordKeys } = this.batch;
+    const { first, owner, localKeys } = this.batch;
     if (first.isSingleNode) {
       const holder: object | undefined = this.#deps.locks.holderOf(keyLockId(recordKey.hash32));
       return holder === undefined || holder === owner;
     }
-    this.#keyIds ??= new Set(recordKeys.map(({ id }) => id));
+    this.#keyIds ??= new Set(localKeys.map(({ id }) => id));
     return this.#keyIds.has(recordKey.id);
   }
 

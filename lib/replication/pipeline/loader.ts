@@ -4,18 +4,20 @@
  *
  * Writes that do not depend on the current value skip the quorum, unless they replace a collection:
  * they must then supersede as many of its elements as can be found.
+ *
+ * A leased batch whose run was speculative stays in this stage. It extends its lease, loads the new
+ * keys, fetches the results of its remote operations and runs again.
  */
 
 import type { RedisError } from '../../base/errors.ts';
 import { hasCode, NotCoordinator, StoreError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
-import { awaitAll, runWithCallbacks } from '../../base/maybe-promise.ts';
+import { awaitAll, noop, runWithCallbacks } from '../../base/maybe-promise.ts';
 import { expiryTimeMs } from '../../base/runtime/expiry-time.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import { sleepFor } from '../../base/runtime/interfaces.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import { estimateWorkMs } from '../../cluster/transport/busy-periods.ts';
-import type { Transport } from '../../cluster/transport/transport.ts';
 import type { Record } from '../../model/causal/record.ts';
 import { holdsCollection } from '../../model/causal/visibility.ts';
 import type { FlushTimestamps } from '../../storage/records/flush-timestamps.ts';
@@ -31,23 +33,27 @@ import { isStrict } from '../coordinator/common/quorum-policy.ts';
 import { overlappingR } from '../coordinator/common/read-quorum-tracker.ts';
 import type { QuorumRecord } from '../coordinator/reads/digest-reads.ts';
 import { Batch } from './batch.ts';
+import type { Claimer } from './claimer.ts';
 import { needsDirectCommit } from './commit-mode.ts';
 import { CorruptRowStore } from './corrupt-row-store.ts';
 import { KeyRequest } from './key-request.ts';
 import type { LeafCheckListener } from './leaf-checks.ts';
 import { lockRetryMs } from './lease-scheduler.ts';
+import type { Lease } from './leases.ts';
 import type { LoadedRecordsDeps } from './loaded-records.ts';
 import { LoadedRecords } from './loaded-records.ts';
 import type { LockTable } from './lock-table.ts';
 import type { OrderedCommit } from './ordered-commit.ts';
+import { exchangeLogs, type ParticipantClientDeps } from './participant-client.ts';
 import type { PendingCommits } from './pending-commits.ts';
 import type { QuorumLoader } from './quorum-loader.ts';
 import { batchReadQuorum, maySkipReadQuorum } from './sloppy-quorum.ts';
 import { TransactionRequest } from './transaction-request.ts';
+import { hasRemoteKeys } from './transaction-routing.ts';
 import type { RequestWait, WriteRequest } from './write-request.ts';
 import { distinctSlots, requestTimeoutError } from './write-request.ts';
 
-export interface LoaderDeps extends LoadedRecordsDeps {
+export interface LoaderDeps extends LoadedRecordsDeps, ParticipantClientDeps {
   /** The slots of this node's ordered batches. */
   readonly claimed: LockTable;
   readonly commits: { readonly ordered: Pick<OrderedCommit, 'submit'> };
@@ -59,7 +65,6 @@ export interface LoaderDeps extends LoadedRecordsDeps {
   readonly ring: RingView;
   readonly settings: () => OperationSettings;
   readonly system: System;
-  readonly transport: Pick<Transport, 'announceBusy'>;
 }
 
 /** Maximum number of concurrent key reads. More would starve other work here and on the peers. */
@@ -67,15 +72,21 @@ const maxConcurrentReads = 500;
 /** A collection with millions of elements takes seconds to load, so it gets this many timeouts. */
 const loadTimeouts = 2.5;
 
-type Execute = (records: LoadedRecords) => void;
+/** A batch of several requests yields its locks after this long, even if some must run again. */
+const maxSharedLeaseMs = 100;
+
+export interface LoaderStages {
+  execute(records: LoadedRecords): void;
+  readonly extendClaim: Claimer['extend'];
+}
 
 export class Loader {
   readonly #deps: LoaderDeps;
-  readonly #execute: Execute;
+  readonly #stages: LoaderStages;
 
-  constructor(deps: LoaderDeps, execute: Execute) {
+  constructor(deps: LoaderDeps, stages: LoaderStages) {
     this.#deps = deps;
-    this.#execute = execute;
+    this.#stages = stages;
   }
 
   /** Returns the local records of a request that holds no locks, if they are all in memory. */
@@ -88,14 +99,14 @@ export class Loader {
 
   /** Loads the batch, has it executed and releases its locks. */
   load(batch: Batch): void {
-    new BatchLoad(this.#deps, batch, this.#execute).start();
+    new BatchLoad(this.#deps, batch, this.#stages).start();
   }
 }
 
 class BatchLoad implements LeafCheckListener, RequestWait {
   readonly #deps: LoaderDeps;
   readonly #batch: Batch;
-  readonly #execute: Execute;
+  readonly #stages: LoaderStages;
   #store: RecordStore;
   /** `overlapping` is a best-effort read of enough owners to include every acknowledged write. */
   #quorum: 'none' | 'configured' | 'overlapping' = 'none';
@@ -108,12 +119,14 @@ class BatchLoad implements LeafCheckListener, RequestWait {
   #epoch: number | undefined;
   #commitFailures = 0;
   #hasRenewedLease = false;
+  /** Resolves with false if the keys must be locked again. */
+  #exchange: Promise<boolean> | undefined;
   #isDone = false;
 
-  constructor(deps: LoaderDeps, batch: Batch, execute: Execute) {
+  constructor(deps: LoaderDeps, batch: Batch, stages: LoaderStages) {
     this.#deps = deps;
     this.#batch = batch;
-    this.#execute = execute;
+    this.#stages = stages;
     this.#store = deps.records;
   }
 
@@ -124,7 +137,7 @@ class BatchLoad implements LeafCheckListener, RequestWait {
     for (const request of requests) {
       request.waitsFor = this;
       request.isSloppy = false;
-      needsQuorum ||= request.access === 'modify';
+      needsQuorum ||= request.access === 'modify' && !request.isCurrent;
     }
     this.#announceWork();
     if (first.isSingleNode) this.#loadLocal();
@@ -187,11 +200,16 @@ class BatchLoad implements LeafCheckListener, RequestWait {
   }
 
   #loadQuorum(mode: 'configured' | 'overlapping'): void {
-    const { pendingCommits, quorum, replica } = this.#deps;
-    const { lease, ordered, recordKeys } = this.#batch;
+    const { replica } = this.#deps;
     this.#quorum = mode;
     this.#flushed = replica.flushed;
     this.#epoch = replica.actors.epoch;
+    this.#check(this.#batch.localKeys);
+  }
+
+  #check(recordKeys: readonly RecordKey[]): void {
+    const { pendingCommits, quorum } = this.#deps;
+    const { lease, ordered } = this.#batch;
     this.#commitFailures = pendingCommits.failures;
     this.#unconfirmed = undefined;
     this.#awaitedChecks = recordKeys.length;
@@ -272,8 +290,12 @@ class BatchLoad implements LeafCheckListener, RequestWait {
 
   #loadLocal(): void {
     if (this.#isDone) return;
+    if (this.#exchange !== undefined) {
+      void this.#awaitExchange(this.#exchange);
+      return;
+    }
     this.#announceWork();
-    const nowMs = expiryTimeMs(this.#deps.system.clock);
+    const nowMs = this.#batch.nowMs ?? expiryTimeMs(this.#deps.system.clock);
     const cached = new LoadedRecords(this.#deps, this.#batch, this.#store, nowMs, this.#known);
     if (!cached.openAll()) this.#loadFromDisk(nowMs);
     else if (this.#tryExecute(cached)) this.#finish();
@@ -289,7 +311,7 @@ class BatchLoad implements LeafCheckListener, RequestWait {
       return this.#tryExecute(records);
     };
     runWithCallbacks(
-      () => store.load(batch.recordKeys, nowMs, execute, this.#loadOptions()),
+      () => store.load(batch.localKeys, nowMs, execute, this.#loadOptions()),
       // The store still has the rows locked in this callback, so the next batch must start later.
       (isFinished) => isFinished && void Promise.resolve().then(() => this.#finish()),
       (error) => this.#fail(error),
@@ -315,8 +337,77 @@ class BatchLoad implements LeafCheckListener, RequestWait {
     else if (isInRing && this.#overlapsOrderedBatch()) {
       batch.resumeAfter = sleepFor(this.#deps.system.timers, lockRetryMs);
       batch.deferAll();
-    } else this.#execute(records);
+    } else {
+      this.#stages.execute(records);
+      return !(isInRing && this.#runsAgain(records));
+    }
     return true;
+  }
+
+  /** Starts another run under the same lease if the last one was speculative. */
+  #runsAgain({ isSpeculative, nowMs }: LoadedRecords): boolean {
+    const { ring, system } = this.#deps;
+    const batch = this.#batch;
+    const { beganAtMs, deferred, lease, requests, resumeAfter } = batch;
+    if (!isSpeculative || !lease || !deferred || resumeAfter !== undefined) return false;
+    if (!ring.allSupport('cross-group') || ring.isDisputed) return false;
+    const isAlone = requests.length === 1;
+    if (!isAlone && (batch.isOrdered || system.clock.monotonicMs() - beganAtMs > maxSharedLeaseMs))
+      return false;
+    const mayBeRemote = isAlone && batch.first.maySpanGroups && hasRemoteKeys(ring);
+    const isUsable = ({ slot }: RecordKey): boolean =>
+      ring.isOwner(slot) || (mayBeRemote && ring.countUp(ring.ownersOf(slot)) > 0);
+    if (!deferred.every(({ recordKeys }) => recordKeys.every(isUsable))) return false;
+    const loaded = new Set(this.#quorum === 'none' ? [] : batch.localKeys.map(({ id }) => id));
+    batch.restart(deferred);
+    if (mayBeRemote) batch.excludeRemoteKeys(ring);
+    // Participants use this time too, so it must not change between runs.
+    if (batch.localKeys.length < batch.recordKeys.length) batch.nowMs = nowMs;
+    for (const request of batch.requests) request.waitsFor = this;
+    this.#hasRenewedLease = false;
+    void this.#extend(lease, loaded);
+    return true;
+  }
+
+  async #extend(lease: Lease, loaded: ReadonlySet<string>): Promise<void> {
+    const batch = this.#batch;
+    const { first: request, localKeys, nowMs, recordKeys } = batch;
+    const isLocked = (await lease.tryExtend(recordKeys)) && !this.#isDone;
+    const isClaimed =
+      isLocked && (!batch.isOrdered || (await this.#stages.extendClaim(batch, recordKeys)));
+    if (this.#isDone) return;
+    if (!isClaimed) {
+      this.#lockAgain();
+      return;
+    }
+    const logs = request instanceof TransactionRequest ? request.remoteLogs : undefined;
+    if (logs !== undefined && nowMs !== undefined) {
+      this.#exchange = exchangeLogs(this.#deps, { request, logs, lease, nowMs });
+      this.#exchange.catch(noop);
+    }
+    if (this.#quorum === 'none') this.#loadQuorum('configured');
+    else this.#check(localKeys.filter(({ id }) => !loaded.has(id)));
+  }
+
+  async #awaitExchange(exchange: Promise<boolean>): Promise<void> {
+    this.#exchange = undefined;
+    try {
+      if (!(await exchange)) {
+        this.#batch.resumeAfter = sleepFor(this.#deps.system.timers, lockRetryMs);
+        this.#lockAgain();
+        return;
+      }
+    } catch (error) {
+      if (!this.#isDone) this.#giveUp(error);
+      return;
+    }
+    this.#loadLocal();
+  }
+
+  #lockAgain(): void {
+    if (this.#isDone) return;
+    this.#batch.deferAll();
+    this.#finish();
   }
 
   /** True if cached collections may hold another batch's uncommitted changes. */
@@ -384,7 +475,7 @@ class BatchLoad implements LeafCheckListener, RequestWait {
   /** Repairs or replaces a corrupt row (rule: corruption is not absence). */
   async #recover(error: StoreError): Promise<void> {
     const { quorum, records, replica } = this.#deps;
-    const { first, recordKeys } = this.#batch;
+    const { first, localKeys } = this.#batch;
     const replaces = first instanceof KeyRequest && first.replacesCorrupt;
     if (replaces && !this.#batch.isOrdered && this.#store === records) {
       this.#store = new CorruptRowStore(records, replica);
@@ -392,7 +483,7 @@ class BatchLoad implements LeafCheckListener, RequestWait {
       return;
     }
     const isOwner = !first.isSingleNode && this.#batch.hintTarget === undefined;
-    const repairs = isOwner ? recordKeys.map((key) => quorum.repairIfCorrupt(key)) : [];
+    const repairs = isOwner ? localKeys.map((key) => quorum.repairIfCorrupt(key)) : [];
     const isRepaired = (await Promise.all(repairs)).includes(true);
     if (isRepaired) this.#batch.deferAll();
     if (isRepaired) this.#finish();

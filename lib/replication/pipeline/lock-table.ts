@@ -40,6 +40,10 @@ export class LockTable {
     return this.#holders.size === 0;
   }
 
+  get size(): number {
+    return this.#holders.size;
+  }
+
   areFree(lockIds: readonly number[]): boolean {
     return !lockIds.some((id) => this.#holders.has(id));
   }

@@ -5,7 +5,11 @@ import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import { singleNodeCounters } from '../../model/causal/counter-writes.ts';
 import { slotOf } from '../../model/ring/slots.ts';
 import type { KeyLocator } from '../../storage/records/record-key.ts';
-import type { Coordinator, KeysCoordinator } from '../coordinator/common/coordinator.ts';
+import type {
+  Coordinator,
+  KeysCoordinator,
+  QuorumOverrides,
+} from '../coordinator/common/coordinator.ts';
 import type { OperationSettings } from '../coordinator/common/deps.ts';
 import { defaultPolicy } from '../coordinator/common/quorum-policy.ts';
 import { chooseFlushTimestamp } from '../coordinator/ring-flush.ts';
@@ -21,7 +25,7 @@ import type { TransactionBackend } from '../transactions/transaction-backend.ts'
 import type { WritePipeline } from './pipeline.ts';
 import { sloppyFallbacks } from './sloppy-quorum.ts';
 import { TransactionRequest } from './transaction-request.ts';
-import { chooseExecutor } from './transaction-routing.ts';
+import { canSpanGroups, chooseExecutor, haveQuorums } from './transaction-routing.ts';
 import { distinctSlots } from './write-request.ts';
 
 export interface NodeTransactionsDeps {
@@ -56,9 +60,21 @@ export class NodeTransactions implements TransactionManager {
     const recordKeys = keys.map((key) => locator.locate(db, key));
     const member =
       chooseExecutor(this.#deps, distinctSlots(recordKeys), recordKeys, undefined) ??
+      (canSpanGroups(this.#deps, { recordKeys, r: undefined, w: undefined })
+        ? ring.self
+        : undefined) ??
       sloppyFallbacks(this.#deps, { policy, recordKeys })[0];
     if (member === undefined) return 'cross-shard';
     return member === ring.self ? 'here' : { peer: ring.idOf(member) };
+  }
+
+  get spansGroups(): boolean {
+    return this.#deps.ring.allSupport('cross-group');
+  }
+
+  haveQuorums(db: number, keys: readonly Buffer[], { r, w }: QuorumOverrides): boolean {
+    const recordKeys = keys.map((key) => this.#deps.locator.locate(db, key));
+    return haveQuorums(this.#deps, { recordKeys, r, w });
   }
 
   haveCommonOwner(keys: readonly DatabaseKey[]): boolean {

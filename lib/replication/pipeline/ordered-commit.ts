@@ -26,6 +26,7 @@ import { OrderedBatch } from './ordered-batch.ts';
 import { ProposalDraft } from './proposal-draft.ts';
 import type { QuorumCommitDeps } from './quorum-commit.ts';
 import { storeLocalHints } from './replication.ts';
+import { TransactionRequest } from './transaction-request.ts';
 import type { Doubt, RequestWait, WriteRequest } from './write-request.ts';
 import { requestTimeoutError } from './write-request.ts';
 
@@ -160,6 +161,7 @@ export class OrderedCommit implements Commit, RequestWait {
     const proposal = draft.finish();
     const { id } = proposal;
     const doubt = { proposalId: id, layout: ring.oldest, sentAtMs: system.clock.monotonicMs() };
+    for (const { batch, rows } of draft.batches) batch.lease?.markCommitted(rows);
     let written: MaybePromise<void>;
     consensus.ownWrites.set(id, () => {
       written ??= this.#write(draft);
@@ -181,9 +183,13 @@ export class OrderedCommit implements Commit, RequestWait {
 
   #write({ batches, rows }: ProposalDraft): MaybePromise<void> {
     const { replica, unackedPops } = this.#deps;
-    for (const { pops } of batches)
-      if (pops !== undefined) for (const pop of pops) unackedPops.trackCreated(pop);
-    return replica.staging.writeDeferred(rows, batches[0]?.flushed ?? replica.flushed);
+    for (const { pops, rows: own } of batches)
+      if (pops !== undefined && !own[0]?.isRemote)
+        for (const pop of pops) unackedPops.trackCreated(pop);
+    const local = rows.some(({ isRemote }) => isRemote)
+      ? rows.filter(({ isRemote }) => !isRemote)
+      : rows;
+    return replica.staging.writeDeferred(local, batches[0]?.flushed ?? replica.flushed);
   }
 
   #finishAfter(
@@ -244,6 +250,9 @@ export class OrderedCommit implements Commit, RequestWait {
 function needsProposal(executed: ExecutedTransaction): boolean {
   if (executed.rows.length > 0) return true;
   if (executed.read.some(({ expireAtMs, nowMs }) => isExpired(expireAtMs, nowMs))) return true;
+  const remoteLogs =
+    executed.request instanceof TransactionRequest ? executed.request.remoteLogs : undefined;
+  if (remoteLogs?.used.some(({ outcome }) => outcome?.isExpired)) return true;
   return executed
     .results()
     .some(

@@ -6,4 +6,6 @@ export const pipelineKinds = {
   checkLeaves: 81,
   /** Executed transactions for the receiver to store (commit-messages.ts). */
   commit: 82,
+  /** Operations of a cross-group transaction for the receiver to execute (participant-messages.ts). */
+  executeLogs: 83,
 } as const;

@@ -31,6 +31,7 @@ import { Loader } from './loader.ts';
 import type { LockerDeps } from './locker.ts';
 import { Locker } from './locker.ts';
 import type { OrderedCommit } from './ordered-commit.ts';
+import { ParticipantRequest } from './participant-request.ts';
 import type { RouterDeps } from './router.ts';
 import { noCommonOwnerUp, Router } from './router.ts';
 import type { RequestListener, WriteRequest } from './write-request.ts';
@@ -69,7 +70,10 @@ export class WritePipeline implements RequestListener {
     this.#router = new Router(deps, lock);
     this.#locker = new Locker(deps, (batch) => this.#claim(batch));
     this.#claimer = new Claimer(deps, (batch) => this.#load(batch));
-    this.#loader = new Loader(deps, (records) => this.#execute(records));
+    this.#loader = new Loader(deps, {
+      execute: (records) => this.#execute(records),
+      extendClaim: (batch, recordKeys) => this.#claimer.extend(batch, recordKeys),
+    });
     this.#executor = new Executor(deps, (executed) => this.#commit(executed), lock);
   }
 
@@ -79,6 +83,11 @@ export class WritePipeline implements RequestListener {
     this.#admit(request);
     if (request.isPending && (request.isOrdered || !request.hasExecuted)) request.retainBuffers();
     return request.result.unwrapped;
+  }
+
+  /** Continues with a batch whose keys are locked by a lease that this node has granted. */
+  loadLocked(batch: Batch): void {
+    this.#load(batch);
   }
 
   /** Counts a client's request and, in a ring, waits until there is capacity for it. */
@@ -122,7 +131,8 @@ export class WritePipeline implements RequestListener {
 
   /** Gets exclusive access to the keys. Requests that wait for the same lock form a batch. */
   #lock(request: WriteRequest): void {
-    if (!this.#locker.isUncontended(request) || !this.#executeUnlocked(request))
+    if (request instanceof ParticipantRequest) request.schedule(request);
+    else if (!this.#locker.isUncontended(request) || !this.#executeUnlocked(request))
       this.#locker.lock(request);
   }
 

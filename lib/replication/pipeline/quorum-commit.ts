@@ -56,9 +56,15 @@ export interface QuorumCommitDeps extends ReplicationDeps {
   ): MaybePromise<UpdateResult>;
 }
 
+/** The rows of a transaction, or those of its rows that have the same owners. */
+type CommittedRows = Pick<
+  ExecutedTransaction,
+  'request' | 'batch' | 'store' | 'read' | 'rows' | 'value'
+>;
+
 export class QuorumCommit implements BatchedRequest, CommitWaiter, RequestWait {
   readonly #deps: QuorumCommitDeps;
-  readonly #executed: ExecutedTransaction;
+  readonly #executed: CommittedRows;
   readonly #w: number;
   readonly #pop: PopEntry | undefined;
   readonly #owners: readonly number[];
@@ -74,14 +80,14 @@ export class QuorumCommit implements BatchedRequest, CommitWaiter, RequestWait {
   #holderCount = 0;
   /** Number of owners that may still respond, including this node. */
   #awaited = 1;
-  #local: 'pending' | 'stored' | 'failed' = 'pending';
+  #local: 'pending' | 'stored' | 'failed' | 'remote' = 'pending';
   #perRecord: readonly Replication[] | undefined;
   /** For a transaction on several keys, resolves when they may be read individually. */
   #settled: Deferred<void> | undefined;
 
   constructor(
     deps: QuorumCommitDeps,
-    executed: ExecutedTransaction,
+    executed: CommittedRows,
     w: number,
     pop: PopEntry | undefined,
     waiter: CommitWaiter,
@@ -103,10 +109,12 @@ export class QuorumCommit implements BatchedRequest, CommitWaiter, RequestWait {
   start(): void {
     const { request, rows, store } = this.#executed;
     request.waitsFor = this;
-    if (rows.length > 1) this.#hideUntilSettled();
+    if (rows[0]?.isRemote) this.#local = 'remote';
+    else if (rows.length > 1) this.#hideUntilSettled();
     if (this.#mayShareMessage()) this.#send();
     else this.#continuePerRecord();
-    store.write(rows, this);
+    if (this.#local !== 'remote') store.write(rows, this);
+    else this.#onResponded();
   }
 
   #hideUntilSettled(): void {
@@ -122,7 +130,8 @@ export class QuorumCommit implements BatchedRequest, CommitWaiter, RequestWait {
     const { ring } = this.#deps;
     const { rows } = this.#executed;
     const owners = this.#owners;
-    if (!owners.includes(ring.self) || this.#executed.batch?.hintTarget !== undefined) return false;
+    if (owners.includes(ring.self) === (this.#local === 'remote')) return false;
+    if (this.#executed.batch?.hintTarget !== undefined) return false;
     for (const { recordKey } of rows) {
       for (const set of ring.ownerSets(recordKey.slot)) {
         if (set !== owners && !isSameSet(set, owners)) return false;
@@ -290,7 +299,7 @@ export class QuorumCommit implements BatchedRequest, CommitWaiter, RequestWait {
       if (this.#waiter === undefined) replication.outcome.resolve([]);
       replication.start();
       if (this.#local === 'stored') replication.resolve();
-      else if (this.#local === 'failed') replication.reject();
+      else if (this.#local !== 'pending') replication.reject();
     }
     const complete = (replication: Replication): MaybePromise<unknown> =>
       replication.outcome.then((unseen) => this.#supersede(replication, unseen));

@@ -27,7 +27,7 @@ import type { Forwarder } from './forwarder.ts';
 import { KeyRequest } from './key-request.ts';
 import { sloppyFallbacks } from './sloppy-quorum.ts';
 import { TransactionRequest } from './transaction-request.ts';
-import { chooseExecutor } from './transaction-routing.ts';
+import { canSpanGroups, chooseExecutor } from './transaction-routing.ts';
 import type { WriteRequest } from './write-request.ts';
 
 export interface RouterDeps {
@@ -224,21 +224,30 @@ export class Router {
     // A transaction that leases a known set of keys gains nothing from running elsewhere.
     const prefersSelf = !request.isForwardable || (slots.length > 1 && request.access !== 'modify');
     if (prefersSelf && slots.every((slot) => ring.isOwner(slot))) return ring.self;
-    if (!request.isForwardable) return undefined;
+    if (!request.isForwardable) return this.#selfIfAble(request);
     const target = request instanceof TransactionRequest ? request.options.target : undefined;
     const owner = chooseExecutor(this.#deps, slots, request.recordKeys, target);
-    request.skipsLease = owner === undefined;
-    if (request.isOrdered && owner !== undefined) return this.#responsiveOwner(owner, slots);
-    return owner ?? sloppyFallbacks(this.#deps, request)[0];
+    if (owner !== undefined)
+      return request.isOrdered ? this.#responsiveOwner(owner, request) : owner;
+    const self = this.#selfIfAble(request);
+    request.skipsLease = self === undefined;
+    return self ?? sloppyFallbacks(this.#deps, request)[0];
   }
 
-  #responsiveOwner(preferred: number, slots: readonly number[]): number {
+  /** Returns this node if it can run the request as a cross-group transaction. */
+  #selfIfAble(request: WriteRequest): number | undefined {
+    const isAble = request.maySpanGroups && canSpanGroups(this.#deps, request);
+    return isAble ? this.#deps.ring.self : undefined;
+  }
+
+  #responsiveOwner(preferred: number, request: WriteRequest): number {
     const { failover, ring } = this.#deps;
+    const { slots } = request;
     const isAble = (member: number): boolean =>
       failover.isResponsive(member) && slots.every((slot) => ring.ownersOf(slot).includes(member));
     return failover.isResponsive(preferred)
       ? preferred
-      : (ring.ownersOf(slots[0] ?? 0).find(isAble) ?? preferred);
+      : (ring.ownersOf(slots[0] ?? 0).find(isAble) ?? this.#selfIfAble(request) ?? preferred);
   }
 
   #chooseForKey(request: KeyRequest): number | undefined {

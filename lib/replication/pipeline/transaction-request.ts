@@ -9,6 +9,7 @@ import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import type { KeyLocator, RecordKey } from '../../storage/records/record-key.ts';
 import { distinctKeys } from '../../storage/records/record-key.ts';
+import { RemoteLogs } from '../transactions/remote-logs.ts';
 import { StepCache } from '../transactions/step-cache.ts';
 import type { PopRecipient, TransactionOptions, UnackedPop } from '../transactions/transaction.ts';
 import type { TransactionAttempt } from '../transactions/transaction-attempt.ts';
@@ -22,14 +23,18 @@ const maxSummaryReruns = 8;
 
 export class TransactionRequest<T = unknown> extends WriteRequest<T> {
   readonly options: TransactionOptions<T>;
-  readonly steps: StepCache = new StepCache();
+  readonly steps: StepCache;
+  /** Created when the transaction first runs on a node that does not own every key. */
+  remoteLogs: RemoteLogs | undefined;
   reruns = 0;
+  #misses = 0;
   readonly #body: (txn: TransactionAttempt) => T;
 
   constructor(
     locator: KeyLocator,
     options: TransactionOptions<T>,
     body: (txn: TransactionAttempt) => T,
+    steps: StepCache = new StepCache(),
   ) {
     super(
       originOf(options),
@@ -38,6 +43,7 @@ export class TransactionRequest<T = unknown> extends WriteRequest<T> {
     );
     this.options = options;
     this.#body = body;
+    this.steps = steps;
     this.identity = options.traits?.identity;
     this.skipsLease = options.traits?.skipsLease === true;
     if (!this.isExtensible) this.deadlineMs = options.deadlineMs ?? 0;
@@ -89,6 +95,17 @@ export class TransactionRequest<T = unknown> extends WriteRequest<T> {
     return recipient?.isReplaying === true ? undefined : recipient;
   }
 
+  override get maySpanGroups(): boolean {
+    return this.access === 'modify' && this.origin !== 'internal' && !this.skipsLease;
+  }
+
+  /** Returns the logs for a run under this lease. */
+  beginRemoteRun(lease: object | undefined): RemoteLogs {
+    this.remoteLogs ??= new RemoteLogs();
+    this.remoteLogs.beginRun(lease);
+    return this.remoteLogs;
+  }
+
   ignoresValue(recordKey: RecordKey): boolean {
     return this.access === 'overwrite' || this.options.ignoresValue?.(recordKey) === true;
   }
@@ -131,10 +148,11 @@ export class TransactionRequest<T = unknown> extends WriteRequest<T> {
     // Loading may evict keys that were cached, so from the second rerun on, load those as well.
     const cached = this.reruns > 0 ? stagedRecords.map(({ recordKey }) => recordKey) : [];
     this.reruns += 1;
-    if (needsFullCollections || this.reruns > maxSummaryReruns) this.usesSummaries = false;
+    if (missing.length > 0) this.#misses += 1;
+    if (needsFullCollections || this.#misses > maxSummaryReruns) this.usesSummaries = false;
     // Only the first missing key is certainly needed. The others were found speculatively.
     const added = [...missing, ...cached].filter((key) => key === missing[0] || mayLoad(key));
-    this.recordKeys = distinctKeys([...this.recordKeys, ...added]);
+    if (added.length > 0) this.recordKeys = distinctKeys([...this.recordKeys, ...added]);
     if (this.recordKeys.length > maxKeys)
       throw new RedisError(`ERR a transaction or script may use at most ${maxKeys} keys`);
   }

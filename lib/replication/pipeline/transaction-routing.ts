@@ -1,11 +1,14 @@
 /**
  * Chooses the node on which a transaction runs. If all keys have the same coordinator, it runs there
- * and needs no lease. Otherwise it runs on a node that owns all the keys and leases them.
+ * and needs no lease. Otherwise it runs on a node that owns all the keys and leases them. If there is
+ * none, the client's node runs it as a cross-group transaction.
  */
 
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import { slotOf } from '../../model/ring/slots.ts';
 import type { KeyLocator, RecordKey } from '../../storage/records/record-key.ts';
+import type { QuorumOverrides } from '../coordinator/common/coordinator.ts';
+import type { OperationSettings } from '../coordinator/common/deps.ts';
 import { ownerRoutes } from '../coordinator/common/routes.ts';
 import { commonKeyPrefix } from './common-key-prefix.ts';
 
@@ -15,6 +18,15 @@ const maxPrefixKeys = 100;
 interface RoutingDeps {
   readonly locator: KeyLocator;
   readonly ring: RingView;
+}
+
+interface QuorumDeps {
+  readonly ring: RingView;
+  readonly settings: () => OperationSettings;
+}
+
+interface QuorumRequest extends QuorumOverrides {
+  readonly recordKeys: readonly RecordKey[];
 }
 
 /**
@@ -35,6 +47,28 @@ export function chooseExecutor(
       target ?? commonKeyPrefix(recordKeys.slice(0, maxPrefixKeys).map(({ key }) => key)),
     )
   );
+}
+
+/** True if some keys are not owned by every member, and transactions can reach them anyway. */
+export function hasRemoteKeys(ring: RingView): boolean {
+  return ring.active.length > ring.n && ring.allSupport('cross-group');
+}
+
+/** True if this node can run a cross-group transaction on the keys, which needs all their quorums. */
+export function canSpanGroups(deps: QuorumDeps, request: QuorumRequest): boolean {
+  return hasRemoteKeys(deps.ring) && haveQuorums(deps, request);
+}
+
+export function haveQuorums(
+  { ring, settings }: QuorumDeps,
+  { recordKeys, r, w }: QuorumRequest,
+): boolean {
+  return recordKeys.every(({ db, slot }) => {
+    const defaults = settings().quorum(db);
+    const owners = ring.ownersOf(slot);
+    const needed = Math.max(r ?? defaults.r, w ?? defaults.w);
+    return ring.countUp(owners) >= Math.min(needed, owners.length) || ring.awaitsNewcomers;
+  });
 }
 
 function commonCoordinator(deps: RoutingDeps, slots: readonly number[]): number | undefined {

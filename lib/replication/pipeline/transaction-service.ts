@@ -3,7 +3,7 @@
 import { ByteReader } from '../../base/byte-reader.ts';
 import { emptyBytes, ownedCopy } from '../../base/bytes.ts';
 import { NotCoordinator } from '../../base/errors.ts';
-import { andThen, noop } from '../../base/maybe-promise.ts';
+import { andThen, type MaybePromise, noop } from '../../base/maybe-promise.ts';
 import type { InFlight } from '../../cluster/leadership/in-flight.ts';
 import type { PeerId } from '../../cluster/transport/transport.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
@@ -21,10 +21,18 @@ import {
   encodeWakeup,
 } from '../transactions/wait-messages.ts';
 import type { WaitQueues } from '../transactions/wait-queues.ts';
-import { decodeLeaseId, decodeLeaseRequest, encodeLeaseResponse } from './lease-messages.ts';
-import type { LeaseGrantor } from './leases.ts';
+import { HiddenKeys, type HiddenKeysDeps } from './hidden-keys.ts';
+import type { LeaseGrantor } from './lease-grantor.ts';
+import type { LeaseGrant } from './lease-messages.ts';
+import {
+  decodeLeaseExtension,
+  decodeLeaseId,
+  decodeLeaseRelease,
+  decodeLeaseRequest,
+  encodeLeaseResponse,
+} from './lease-messages.ts';
 
-interface TransactionServiceDeps extends PeerCallDeps {
+interface TransactionServiceDeps extends PeerCallDeps, Pick<HiddenKeysDeps, 'unreplicated'> {
   readonly replica: Replica;
   readonly leadership: LeadershipView;
   readonly inFlight: InFlight;
@@ -68,10 +76,21 @@ export class TransactionService {
       // already leased.
       this.#requireGranting();
       this.#refuseFirstOwner(from, recordKeys);
-      return this.#grant(from, leaseId, recordKeys);
+      return this.#respond(this.#grantor.grant(from, leaseId, recordKeys), recordKeys);
+    });
+    transport.handle(transactionKinds.extendLease, ({ from, body }) => {
+      checkAllowed(from, 'coordinate');
+      const { leaseId, recordKeys, isHeld } = decodeLeaseExtension(body);
+      this.#requireGranting();
+      this.#refuseFirstOwner(from, recordKeys);
+      return this.#respond(
+        this.#grantor.grantIfFree(from, leaseId, recordKeys, isHeld),
+        recordKeys,
+      );
     });
     transport.handle(transactionKinds.releaseLease, ({ from, body }) => {
-      this.#grantor.release(from, decodeLeaseId(body));
+      const { leaseId, isCommitted } = decodeLeaseRelease(body);
+      this.#grantor.release(from, leaseId, isCommitted);
       return emptyBytes;
     });
     transport.handle(transactionKinds.renewLease, ({ from, body }) => {
@@ -82,6 +101,22 @@ export class TransactionService {
     });
     this.#callClients();
     this.#handlePops();
+    this.#handleHiding();
+  }
+
+  #handleHiding(): void {
+    const { transport } = this.#deps;
+    const hidden = new HiddenKeys(this.#deps);
+    transport.handle(transactionKinds.hideKeys, ({ from, body }) => {
+      this.#resources.checkAllowed(from, 'keep');
+      const { leaseId: commitId, recordKeys } = decodeLeaseRequest(body);
+      hidden.hide(from, commitId, recordKeys);
+      return emptyBytes;
+    });
+    transport.handle(transactionKinds.showKeys, ({ from, body }) => {
+      hidden.show(from, decodeLeaseId(body));
+      return emptyBytes;
+    });
   }
 
   #requireGranting(): void {
@@ -101,12 +136,12 @@ export class TransactionService {
     if (borrower !== undefined && recordKeys.some(decides)) throw new NotCoordinator();
   }
 
-  /**
-   * Grants a lease and waits for pending commits, because the holder's read sees only committed
-   * data.
-   */
-  async #grant(to: PeerId, leaseId: number, recordKeys: readonly RecordKey[]): Promise<Buffer> {
-    const grant = await this.#grantor.grant(to, leaseId, recordKeys);
+  /** Also waits for pending commits, because the holder's read sees only committed data. */
+  async #respond(
+    granted: MaybePromise<LeaseGrant>,
+    recordKeys: readonly RecordKey[],
+  ): Promise<Buffer> {
+    const grant = await granted;
     // Leadership may have moved during the wait.
     this.#requireGranting();
     await this.#deps.replica.staging.settled(recordKeys);

@@ -88,7 +88,9 @@ export abstract class WriteRequest<T = unknown> implements TimeoutListener {
   hasExecuted = false;
   /** Whether summaries may stand in for evicted collections. Cleared once they are not enough. */
   usesSummaries = true;
-  /** Set after a shared load has failed, so that the request is retried on its own. */
+  /** True while a lease keeps the local copy of the keys equal to a read quorum's. */
+  isCurrent = false;
+  /** Set if the request has remote keys, or after a shared load has failed. */
   runsAlone = false;
   /**
    * True if the request executes without a lease from its key's coordinator, because that node is
@@ -162,6 +164,11 @@ export abstract class WriteRequest<T = unknown> implements TimeoutListener {
 
   /** True if the request gets more time while it makes progress. A write to one string does not. */
   get isExtensible(): boolean {
+    return false;
+  }
+
+  /** True if the request can use keys that the executing node does not own. */
+  get maySpanGroups(): boolean {
     return false;
   }
 

@@ -2,22 +2,21 @@
  * A transaction's view of a whole database, for SCAN, RANDOMKEY and DBSIZE: the underlying
  * coordinator's results, overlaid with the transaction's own writes.
  */
+
 import { hashableKey } from '../../base/hashable.ts';
 import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
-import { visibleSibling } from '../../model/causal/visibility.ts';
-import type { StagedRecord } from '../../storage/replica/staged-record.ts';
 import type {
   Coordinator,
   DatabaseCounts,
   KeyScanPage,
 } from '../coordinator/common/coordinator.ts';
+import type { KeyChange } from './record-operations.ts';
 
 export interface DatabaseChanges {
-  /** The records that the transaction has written. */
-  readonly changed: readonly StagedRecord[];
+  /** The keys that the transaction has written. */
+  readonly changed: readonly { readonly key: Buffer; readonly change: KeyChange }[];
   /** True if the transaction flushed the database before those writes. */
   readonly isFlushed: boolean;
-  readonly nowMs: number;
 }
 
 interface Written {
@@ -78,14 +77,13 @@ export class DatabaseView {
   }
 
   counts(): MaybePromise<DatabaseCounts> {
-    const { changed, isFlushed, nowMs } = this.#changes;
+    const { changed, isFlushed } = this.#changes;
     let keysMore = 0;
     let expiresMore = 0;
-    for (const staged of changed) {
-      const before = visibleSibling(staged.stored.record, nowMs);
-      const now = visibleSibling(staged.record, nowMs);
-      keysMore += Number(now !== undefined) - Number(before !== undefined);
-      expiresMore += Number((now?.expireAtMs ?? 0) !== 0) - Number((before?.expireAtMs ?? 0) !== 0);
+    for (const { change } of changed) {
+      const [before, after] = change;
+      keysMore += Number(after !== null) - Number(before !== null);
+      expiresMore += Number((after ?? 0) !== 0) - Number((before ?? 0) !== 0);
     }
     const others = isFlushed ? noCounts : this.#outside.counts(this.#db);
     return andThen<DatabaseCounts, DatabaseCounts>(others, ({ keys, expires }) => ({
@@ -96,11 +94,11 @@ export class DatabaseView {
 
   /** Returns the keys written by the transaction, indexed by `hashableKey`. */
   #written(): ReadonlyMap<string, Written> {
-    const { changed, nowMs } = this.#changes;
     return new Map(
-      changed.map(({ recordKey: { key }, record }) => {
-        return [hashableKey(key), { key, exists: visibleSibling(record, nowMs) !== undefined }];
-      }),
+      this.#changes.changed.map(({ key, change }) => [
+        hashableKey(key),
+        { key, exists: change[1] !== null },
+      ]),
     );
   }
 }

@@ -27,4 +27,10 @@ export const transactionKinds = {
   renewLease: 72,
   /** Transfers an unacknowledged pop to a new owner of its key. */
   handOffPop: 74,
+  /** Adds keys to a lease, unless they are locked. */
+  extendLease: 77,
+  /** Hides keys from plain reads during a cross-group commit. */
+  hideKeys: 78,
+  /** Ends `hideKeys`. */
+  showKeys: 79,
 } as const;

@@ -43,6 +43,10 @@ export class StepCache {
   #lackedAt = -1;
   #lackedFor = noStepCommand;
 
+  get isEmpty(): boolean {
+    return this.#results === undefined;
+  }
+
   /**
    * Records the step and command at which an attempt first missed a key. Throws if attempts keep
    * diverging.

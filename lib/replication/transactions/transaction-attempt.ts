@@ -1,14 +1,16 @@
 /** One attempt at a transaction, as seen by the transaction body. */
 
 import type { MaybePromise } from '../../base/maybe-promise.ts';
+import type { PlainValue } from '../../base/plain-value.ts';
 import type { Fold } from '../../model/counters/folding.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { StagedRecord } from '../../storage/replica/staged-record.ts';
 import type { Coordinator } from '../coordinator/common/coordinator.ts';
 import type { KeyElements } from './key-elements.ts';
+import type { RemoteLogs } from './remote-logs.ts';
 import { noStepCommand, type StepCache, type StepCommand } from './step-cache.ts';
-import type { SnapshotChunks, Transaction } from './transaction.ts';
+import type { DatabaseKey, RemoteOperation, SnapshotChunks, Transaction } from './transaction.ts';
 import type { RecordSource, TransactionBackend } from './transaction-backend.ts';
 import { TransactionView } from './transaction-view.ts';
 
@@ -18,6 +20,7 @@ const maxSteps = 2 ** 30;
 export class TransactionAttempt implements Transaction {
   readonly view: TransactionView;
   readonly nowMs: number;
+  readonly mayHaveRemoteKeys: boolean;
   /**
    * The error of a command that failed after a flush. A flush cannot be undone separately, so the
    * transaction fails.
@@ -42,11 +45,13 @@ export class TransactionAttempt implements Transaction {
     source: RecordSource,
     stagedRecords: StagedRecord[],
     steps: StepCache,
+    remoteLogs?: RemoteLogs,
   ) {
     this.nowMs = source.nowMs;
+    this.mayHaveRemoteKeys = remoteLogs !== undefined;
     this.#steps = steps;
     this.#furthest = steps.furthest;
-    this.view = new TransactionView(backend, source, stagedRecords, this);
+    this.view = new TransactionView(backend, source, stagedRecords, this, remoteLogs);
   }
 
   get coordinator(): Coordinator {
@@ -59,6 +64,14 @@ export class TransactionAttempt implements Transaction {
 
   anyElements(db: number, key: Buffer): KeyElements | undefined {
     return this.view.anyElements(db, key);
+  }
+
+  isRemote(key: Buffer): boolean {
+    return this.view.isRemote(key);
+  }
+
+  runRemote(key: DatabaseKey, operation: RemoteOperation): PlainValue {
+    return this.view.runRemote(key, operation);
   }
 
   hasOpened(db: number, key: Buffer): boolean {
@@ -117,7 +130,7 @@ export class TransactionAttempt implements Transaction {
   }
 
   get isSpeculative(): boolean {
-    return this.view.missing.length > 0;
+    return this.view.isSpeculative;
   }
 
   get isRepeating(): boolean {

@@ -43,4 +43,8 @@ export interface RecordSource {
   open(recordKey: RecordKey, flushedBy?: Timestamp): StagedRecord | undefined;
   /** Returns the locally known state of a key that is not loaded, for a speculative run. */
   guess(recordKey: RecordKey): StagedRecord;
+  /** True if this node does not own the slot. */
+  isRemote(slot: number): boolean;
+  /** True if operations on a remote key can be sent without locking it first. */
+  isLeased(recordKey: RecordKey): boolean;
 }

@@ -4,18 +4,24 @@
  *
  * A key that is not in memory is added to `missing`, and the run becomes speculative. It continues
  * with a guessed value to discover which other keys it needs, so a script with a hundred keys runs
- * twice rather than a hundred times.
+ * twice rather than a hundred times. Operations on keys that this node does not own go into logs for
+ * their coordinators (remote-logs.ts), and their results are guessed likewise.
  */
 
 import { appendItem, mapDefined } from '../../base/arrays.ts';
+import { assert } from '../../base/assert.ts';
 import { mapKey, maxBorrowedBytes, pooledCopy, sameBytes } from '../../base/bytes.ts';
+import { decodeErrorCode } from '../../base/error-codes.ts';
+import { RedisError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
+import { decodePlainValue, encodePlainValue, type PlainValue } from '../../base/plain-value.ts';
 import type { CounterContext } from '../../model/causal/counter-writes.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import { plainSibling, type Record, siblingKind } from '../../model/causal/record.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 import { visibleSibling } from '../../model/causal/visibility.ts';
 import type { Fold } from '../../model/counters/folding.ts';
+import { slotOf } from '../../model/ring/slots.ts';
 import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import {
   type Element,
@@ -28,8 +34,9 @@ import {
   parentRecordKey,
   type RecordKey,
 } from '../../storage/records/record-key.ts';
+import type { StagedRow } from '../../storage/replica/record-store.ts';
 import type { MutationResult } from '../../storage/replica/replica.ts';
-import type { StagedRecord } from '../../storage/replica/staged-record.ts';
+import { createPlaceholderRecord, type StagedRecord } from '../../storage/replica/staged-record.ts';
 import type {
   Coordinator,
   DatabaseCounts,
@@ -49,7 +56,16 @@ import { type KeyOwnersView, mustDeleteIndividually } from './emptied-keys.ts';
 import { KeyElements, type PoppedElements, type TransactionChanges } from './key-elements.ts';
 import { PatchedValues, toStringPatch } from './patched-values.ts';
 import { planReconciliation, survivingCollection } from './reconcile.ts';
-import { databaseKeyId, notLoaded, type SnapshotChunks, type Transaction } from './transaction.ts';
+import { type KeyChange, type RecordAccess, RemoteRecords } from './record-operations.ts';
+import type { RemoteLogs } from './remote-logs.ts';
+import {
+  type DatabaseKey,
+  databaseKeyId,
+  notLoaded,
+  type RemoteOperation,
+  type SnapshotChunks,
+  type Transaction,
+} from './transaction.ts';
 import type { RecordSource, TransactionBackend } from './transaction-backend.ts';
 import { WrittenBytes } from './written-bytes.ts';
 
@@ -57,6 +73,7 @@ import { WrittenBytes } from './written-bytes.ts';
 const minGuesses = 10_000;
 
 interface Change {
+  /** For a write that another node has staged, a placeholder that is never changed. */
   readonly staged: StagedRecord;
   /** The record before this change; undefined for the stored one. */
   readonly before: Record | undefined;
@@ -79,6 +96,7 @@ const minSharedCopyBytes = 1024;
 const noFlushes: ReadonlyMap<number, Timestamp> = new Map();
 const noStagedRecords: readonly StagedRecord[] = [];
 const nothingPopped: readonly PoppedElements[] = [];
+const noRows: readonly StagedRow[] = [];
 
 export class TransactionView implements Coordinator, TransactionChanges {
   /** Keys that must be loaded before the transaction can run. */
@@ -114,18 +132,110 @@ export class TransactionView implements Coordinator, TransactionChanges {
   /** The latest copy of each key's value, shared by repeated reads. */
   #copies: Map<StagedRecord, Buffer> | undefined;
 
-  /** `stagedRecords` are the keys that the transaction is already known to need. */
+  readonly #remoteLogs: RemoteLogs | undefined;
+  #remoteRecords: RemoteRecords | undefined;
+  /** True while a remote operation runs on a placeholder. */
+  #isGuessing = false;
+  #hasOutdatedLogs = false;
+  /** Number of entries in `#changes` that stand for remote writes. */
+  #remoteWrites = 0;
+
+  /**
+   * `stagedRecords` are the keys that the transaction is already known to need. Without
+   * `remoteLogs`, all keys are taken to be local.
+   */
   constructor(
     backend: TransactionBackend,
     source: RecordSource,
     stagedRecords: StagedRecord[],
     txn: Pick<Transaction, 'once'>,
+    remoteLogs?: RemoteLogs,
   ) {
+    this.#remoteLogs = remoteLogs;
     this.#backend = backend;
     this.#source = source;
     this.stagedRecords = stagedRecords;
     this.#maxMissing = Math.max(minGuesses, stagedRecords.length);
     this.#txn = txn;
+  }
+
+  get isSpeculative(): boolean {
+    return this.missing.length > 0 || this.#hasOutdatedLogs;
+  }
+
+  /** Called when the body has run. The remote rows may still be those of a different run. */
+  endRun(): void {
+    if (this.#remoteLogs?.endRun() === false) this.#hasOutdatedLogs = true;
+  }
+
+  isRemote(key: Buffer): boolean {
+    return (
+      this.#remoteLogs !== undefined && !this.#isGuessing && this.#source.isRemote(slotOf(key))
+    );
+  }
+
+  runRemote({ db, key }: DatabaseKey, { name, kind, args, guess }: RemoteOperation): PlainValue {
+    const logs = this.#remoteLogs;
+    assert(logs !== undefined, 'only a cross-group transaction has remote keys');
+    const heartbeat = (): void => this.heartbeat();
+    const recordKey = this.#backend.locator.locate(db, key);
+    if (!logs.has(recordKey) && !this.#source.isLeased(recordKey)) this.#addMissing(recordKey);
+    const log = logs.open(recordKey);
+    const operation = { kind, bytes: encodePlainValue([name, ...args], heartbeat) };
+    const known = logs.append(log, operation, this.flushes.get(db) ?? 0);
+    if (known === undefined) this.#hasOutdatedLogs = true;
+    else if (known.isWrite) {
+      const index = log.operations.length - 1;
+      this.#addRemoteWrite(recordKey, () => logs.undo(log, index));
+    }
+    const result = known ?? logs.guess(log, kind);
+    if (result === undefined) return this.#guess(guess);
+    if (!result.isError) return decodePlainValue(result.bytes, heartbeat);
+    const text = result.bytes.toString();
+    throw new RedisError(text, decodeErrorCode(text));
+  }
+
+  /** The entry makes savepoints cover the write. */
+  #addRemoteWrite(recordKey: RecordKey, undoInLog: () => void): void {
+    const staged = createPlaceholderRecord(recordKey, this.#source.nowMs);
+    const { record } = staged;
+    const undo = (): void => {
+      this.#remoteWrites -= 1;
+      undoInLog();
+    };
+    this.#remoteWrites += 1;
+    this.#changes = appendItem(this.#changes, {
+      staged,
+      before: record,
+      record,
+      undo,
+      popped: undefined,
+    });
+  }
+
+  #guess(run: () => PlainValue): PlainValue {
+    this.#isGuessing = true;
+    try {
+      return run();
+    } finally {
+      this.#isGuessing = false;
+    }
+  }
+
+  #remote(key: Buffer): RecordAccess | undefined {
+    if (!this.isRemote(key)) return undefined;
+    this.#remoteRecords ??= new RemoteRecords(this, (...call) => this.runRemote(...call));
+    return this.#remoteRecords;
+  }
+
+  get usesRemoteKeys(): boolean {
+    return this.#remoteLogs !== undefined && this.#remoteLogs.used.length > 0;
+  }
+
+  /** The rows that other nodes have staged for the transaction. */
+  get remoteRows(): readonly StagedRow[] {
+    if (this.#remoteWrites === 0) return noRows;
+    return this.#remoteLogs?.written.flatMap(({ rows }) => rows) ?? noRows;
   }
 
   /** All opened keys and elements, which form the read set of a read-only transaction. */
@@ -142,6 +252,7 @@ export class TransactionView implements Coordinator, TransactionChanges {
 
   /** The popped elements. Empty if the transaction changed anything else. */
   get popped(): readonly PoppedElements[] {
+    if (this.#remoteWrites > 0) return this.#remotePop();
     const first = this.#changes[0]?.popped;
     if (first === undefined) return nothingPopped;
     const all = [first];
@@ -150,6 +261,19 @@ export class TransactionView implements Coordinator, TransactionChanges {
       if (popped !== all.at(-1)) all.push(popped);
     }
     return all;
+  }
+
+  /** A pop is held by the owners of one key, so a remote pop must be the only write. */
+  #remotePop(): readonly PoppedElements[] {
+    const [only, ...others] = this.#remoteLogs?.written ?? [];
+    const isAlone = others.length === 0 && this.#changes.length === this.#remoteWrites;
+    return only !== undefined && isAlone ? only.popped : nothingPopped;
+  }
+
+  /** Reverts all changes, including flushes. */
+  discard(): void {
+    this.revert(0);
+    this.flushes = noFlushes;
   }
 
   get mark(): number {
@@ -179,7 +303,7 @@ export class TransactionView implements Coordinator, TransactionChanges {
 
   need(db: number, keys: readonly Buffer[]): void {
     this.#maxMissing += keys.length;
-    for (const key of keys) this.#open(db, key);
+    for (const key of keys) if (!this.isRemote(key)) this.#open(db, key);
     if (this.missing.length > 0) throw notLoaded;
   }
 
@@ -216,6 +340,8 @@ export class TransactionView implements Coordinator, TransactionChanges {
   }
 
   read(db: number, key: Buffer, options?: PlainReadOptions): VisibleValue | undefined {
+    const remote = this.#remote(key);
+    if (remote !== undefined) return remote.read(db, key);
     const staged = this.#open(db, key);
     const shown = visibleSibling(staged.record, this.#source.nowMs);
     if (shown === undefined) return survivingCollection(staged);
@@ -236,11 +362,13 @@ export class TransactionView implements Coordinator, TransactionChanges {
   }
 
   readRecord(db: number, key: Buffer, _options?: ReadOptions): Record {
-    const { vv, siblings } = this.#open(db, key).record;
+    const { vv, siblings } = this.#remote(key)?.readRecord(db, key) ?? this.#open(db, key).record;
     return { vv, siblings: siblings.map((one) => ({ ...one, bytes: pooledCopy(one.bytes) })) };
   }
 
   update(db: number, key: Buffer, update: Update, options?: WriteOptions): UpdateResult {
+    const remote = this.#remote(key);
+    if (remote !== undefined) return remote.update(db, key, update, options);
     const staged = this.#open(db, key);
     const isDrain = this.#hasOpenedCollection && update.kind === 'delete';
     return isDrain && mustDeleteIndividually(staged, this.ringOwners())
@@ -296,7 +424,9 @@ export class TransactionView implements Coordinator, TransactionChanges {
   }
 
   put(db: number, key: Buffer, request: PutRequest): VersionVector {
-    return this.putRecord(this.#open(db, key), request).vv;
+    return (
+      this.#remote(key)?.put(db, key, request) ?? this.putRecord(this.#open(db, key), request).vv
+    );
   }
 
   /** Like `put`, for a key that is open. */
@@ -329,18 +459,39 @@ export class TransactionView implements Coordinator, TransactionChanges {
     return this.#database(db).counts();
   }
 
-  #database(db: number): DatabaseView {
-    const { outside } = this.#backend;
+  changeOf(db: number, key: Buffer): KeyChange {
+    return this.#remote(key)?.changeOf(db, key) ?? this.#changeOf(this.#open(db, key));
+  }
+
+  #changeOf({ record, stored }: StagedRecord): KeyChange {
     const { nowMs } = this.#source;
-    const changed = this.stagedRecords.filter(
-      ({ recordKey, isChanged }) => recordKey.db === db && isChanged,
-    );
-    return new DatabaseView(outside, db, { changed, isFlushed: this.flushes.has(db), nowMs });
+    const expiryOf = (version: Record): number | null =>
+      visibleSibling(version, nowMs)?.expireAtMs ?? null;
+    return [expiryOf(stored.record), expiryOf(record)];
+  }
+
+  #database(db: number): DatabaseView {
+    const local = this.stagedRecords.filter(({ isChanged }) => isChanged);
+    const remote = this.#remoteLogs?.used.filter(({ writes }) => writes > 0) ?? [];
+    const changed = [...local, ...remote]
+      .filter(({ recordKey }) => recordKey.db === db)
+      .map(({ recordKey: { key } }) => ({ key, change: this.changeOf(db, key) }));
+    // The result is cached for later runs, so it must not depend on a guess.
+    if (this.#hasOutdatedLogs) throw notLoaded;
+    return new DatabaseView(this.#backend.outside, db, {
+      changed,
+      isFlushed: this.flushes.has(db),
+    });
+  }
+
+  flush(dbs: readonly number[]): void {
+    const issue = (): Timestamp =>
+      this.#backend.issueFlushTimestamp(this.#txn, dbs, this.stagedRecords);
+    this.applyFlush(dbs, this.#remoteLogs?.flushTimestamp(issue) ?? issue());
   }
 
   /** Also discards the transaction's earlier writes to these databases. */
-  flush(dbs: readonly number[]): void {
-    const timestamp = this.#backend.issueFlushTimestamp(this.#txn, dbs, this.stagedRecords);
+  applyFlush(dbs: readonly number[], timestamp: Timestamp): void {
     this.flushes = new Map([...this.flushes, ...dbs.map((db) => [db, timestamp] as const)]);
     this.stagedRecords = this.stagedRecords.filter(({ recordKey }) => !dbs.includes(recordKey.db));
     this.#byText = undefined;
@@ -378,7 +529,8 @@ export class TransactionView implements Coordinator, TransactionChanges {
   }
 
   hasOpened(db: number, key: Buffer): boolean {
-    return this.#find(db, key) !== undefined;
+    if (!this.isRemote(key)) return this.#find(db, key) !== undefined;
+    return this.#remoteLogs?.has(this.#backend.locator.locate(db, key)) === true;
   }
 
   openRecord(recordKey: RecordKey): StagedRecord {
@@ -482,10 +634,17 @@ export class TransactionView implements Coordinator, TransactionChanges {
   }
 
   #stagedOf(recordKey: RecordKey): StagedRecord {
+    if (this.#remoteLogs !== undefined && this.#source.isRemote(recordKey.slot)) {
+      assert(this.#isGuessing, 'a remote key must be used through runRemote');
+      return createPlaceholderRecord(recordKey, this.#source.nowMs);
+    }
     const staged = this.#source.open(recordKey, this.flushes.get(recordKey.db));
-    if (staged === undefined) this.missing.push(recordKey);
-    if (this.missing.length > this.#maxMissing) throw notLoaded;
+    if (staged === undefined) this.#addMissing(recordKey);
     return staged ?? this.#source.guess(recordKey);
+  }
+
+  #addMissing(recordKey: RecordKey): void {
+    if (this.missing.push(recordKey) > this.#maxMissing) throw notLoaded;
   }
 
   /** Stages a new record. `undo` reverts any side effects if the change is rolled back. */

@@ -11,12 +11,17 @@
 import { mapKey } from '../../base/bytes.ts';
 import { toHashableString } from '../../base/hashable.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
+import type { PlainValue } from '../../base/plain-value.ts';
 import type { Dot } from '../../model/causal/version-vector.ts';
 import type { Fold } from '../../model/counters/folding.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { PointLookupMode } from '../../storage/replica/point-lookup.ts';
-import type { Coordinator, KeysCoordinator } from '../coordinator/common/coordinator.ts';
+import type {
+  Coordinator,
+  KeysCoordinator,
+  QuorumOverrides,
+} from '../coordinator/common/coordinator.ts';
 import type { QuorumPolicy } from '../coordinator/common/quorum-policy.ts';
 import type { RequestIdentity } from '../coordinator/common/request-identity.ts';
 import type { KeyElements } from './key-elements.ts';
@@ -37,6 +42,15 @@ export interface Transaction {
   elements(db: number, key: Buffer, kind: ElementKind): KeyElements;
   /** Opens a collection of any type. Returns undefined if the key is missing or holds a string. */
   anyElements(db: number, key: Buffer): KeyElements | undefined;
+  /** False if this node owns every key that the transaction could use. */
+  readonly mayHaveRemoteKeys: boolean;
+  /**
+   * True if this node does not own the key. `coordinator` still reaches it, but its elements can only
+   * be used through `runRemote`.
+   */
+  isRemote(key: Buffer): boolean;
+  /** Runs an operation on the coordinator of a remote key, and returns its result or throws its error. */
+  runRemote(key: DatabaseKey, operation: RemoteOperation): PlainValue;
   /** True if the transaction has read or written the key. */
   hasOpened(db: number, key: Buffer): boolean;
   /**
@@ -115,6 +129,24 @@ export interface Transaction {
   /** Registers a callback to run after the commit. */
   onCommit(run: () => void): void;
 }
+
+/** A call of a function on another node. It may use only its own key. */
+export interface RemoteOperation {
+  readonly name: string;
+  /** Operations of one kind have similar results, which serve as guesses for each other. */
+  readonly kind: string;
+  readonly args: readonly PlainValue[];
+  /** Runs the operation here, where the key appears to be absent, while the result is unknown. */
+  guess(): PlainValue;
+}
+
+/** Executes the `RemoteOperation`s that command handlers define. */
+export type RunOperation = (
+  txn: Transaction,
+  key: DatabaseKey,
+  name: string,
+  args: readonly PlainValue[],
+) => PlainValue;
 
 /**
  * Popped elements that have not reached the client yet (replication/transactions/unacked-pops.ts).
@@ -214,8 +246,12 @@ export interface TransactionOptions<T = unknown> {
 }
 
 export interface TransactionManager {
-  /** Returns the node that would update these keys atomically, or `cross-shard` if there is none. */
+  /** Returns the node that would update these keys atomically, or `cross-shard` if none can now. */
   nodeFor(db: number, keys: readonly Buffer[], policy?: QuorumPolicy): KeysCoordinator;
+  /** True if the keys need no common owner, because all members support cross-group transactions. */
+  readonly spansGroups: boolean;
+  /** True if enough owners of each key are up to read and write it. */
+  haveQuorums(db: number, keys: readonly Buffer[], quorums: QuorumOverrides): boolean;
   /** True if some node, up or down, owns all the keys. */
   haveCommonOwner(keys: readonly DatabaseKey[]): boolean;
   /** True if this node can also run the transaction, at the cost of an extra message. */

@@ -28,6 +28,12 @@ export class WrittenBytes {
     this.check();
   }
 
+  /** Counts the rows that another node has staged for the transaction. */
+  addRemote(bytes: number): void {
+    this.bytes += bytes;
+    this.check();
+  }
+
   /** Throws once the limit has been exceeded, even if that write was later rolled back. */
   check(): void {
     if (this.bytes > maxBytes) throw new RedisError(tooLarge, 'aborted');

@@ -86,16 +86,11 @@ export function formatPlan({ moves, estimatedBytes, nodes, warnings }: ChangePla
 }
 
 function findWarnings(nodes: ChangePlan['nodes'], partitions: number): string[] {
-  const shape = (when: 'before' | 'after') => ({
-    members: nodes.filter((node) => node[when] > 0).length,
-    copies: sum(nodes.map((node) => node[when])) / partitions,
-  });
-  const [before, after] = [shape('before'), shape('after')];
-  if (after.copies < before.copies) {
-    return [`each key will have ${countOf(after.copies, 'replica')} instead of ${before.copies}`];
-  }
-  return before.members === before.copies && after.members > after.copies
-    ? ['nodes will no longer store every key, so transactions and scripts will need hash tags']
+  const copies = (when: 'before' | 'after'): number =>
+    sum(nodes.map((node) => node[when])) / partitions;
+  const [before, after] = [copies('before'), copies('after')];
+  return after < before
+    ? [`each key will have ${countOf(after, 'replica')} instead of ${before}`]
     : [];
 }
 

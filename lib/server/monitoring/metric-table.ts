@@ -312,6 +312,12 @@ export const metricGroups: readonly MetricGroup[] = [
         'second_rounds',
         'Writes repeated because a replica held a version they had not seen.',
       ),
+      counter(
+        'cross_group_transactions',
+        'Transactions that this node ran on keys that it does not own.',
+      ),
+      gauge('locks_held', 'Slots that requests and leases have locked on this node.'),
+      gauge('proposals_open', 'Accepted proposals of strict mode that are not settled yet.'),
       counter('ordered_commits', 'Proposals that this node committed in strict mode.'),
       counter('slot_elections', 'Slots that this node won in elections.'),
       counter('elections_failed', 'Elections that found no majority or lost to another node.'),

@@ -25,7 +25,6 @@ import type { MerkleTrees } from '../../replication/antientropy/merkle-trees.ts'
 import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
 import { keysInSlot, MasterSlots } from '../../replication/coordinator/master-slots.ts';
 import { DataMovement } from '../../replication/handoff/data-movement.ts';
-import type { RunCommands } from '../../replication/pipeline/forward-service.ts';
 import {
   type KnownScripts,
   ScriptExchange,
@@ -41,6 +40,7 @@ import { RingUsers, type RingUsersDeps } from '../ring-users/ring-users.ts';
 import { AntiEntropyTasks } from './anti-entropy-tasks.ts';
 import { ClientEndpoints } from './client-endpoints.ts';
 import { DatabaseCount } from './database-count.ts';
+import type { PeerCommands } from './operations.ts';
 import { Operations } from './operations.ts';
 import { createRingComponents, getPeerSilenceMs, type RingComponents } from './ring-components.ts';
 import { minWriteQuorum } from './ring-settings.ts';
@@ -279,10 +279,10 @@ export class Coordination {
 
   /**
    * Starts serving peers. Resolves once their liveness and the ring time are known, or after a
-   * short timeout. `serve` executes the command batches that peers forward. Rejects with an
+   * short timeout. `serve` executes the commands that peers send. Rejects with an
    * `IdentityError` if a member's release is too old.
    */
-  async start(serve: RunCommands, known: KnownScripts): Promise<void> {
+  async start(serve: PeerCommands, known: KnownScripts): Promise<void> {
     const { lastMessages, leadership, system } = this.#components;
     if (this.#deps.topology.isRebuilding) await this.#movement.resumeWipe();
     if (this.users !== undefined) await this.users.open();

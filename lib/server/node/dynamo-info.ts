@@ -93,7 +93,7 @@ function hintFields({ coordination, hints, counts, system }: DynamoInfoDeps): In
   ];
 }
 
-function operationFields({ replica, counts }: DynamoInfoDeps): InfoFields {
+function operationFields({ replica, counts, coordination }: DynamoInfoDeps): InfoFields {
   return [
     ['read_repairs', counts.readRepairs],
     ['reads', counts.reads],
@@ -104,6 +104,9 @@ function operationFields({ replica, counts }: DynamoInfoDeps): InfoFields {
     ['writes_sloppy_fallback', counts.writesSloppyFallback],
     ['writes_uncertain', counts.writesUncertain],
     ['second_rounds', counts.secondRounds],
+    ['cross_group_transactions', counts.crossGroupTransactions],
+    ['locks_held', coordination.operations.heldLocks],
+    ['proposals_open', coordination.operations.openProposals],
     ['ordered_commits', counts.orderedCommits],
     ['slot_elections', counts.slotElections],
     ['elections_failed', counts.electionsFailed],

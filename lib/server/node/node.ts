@@ -295,8 +295,10 @@ async function start(
   sweeper.start(await loadReclaimedTimestamps(store, databases));
   hints.start();
   await coordination.start(
-    (commands, traits, deadlineMs, policy) =>
-      dispatch.runForwarded(commands, traits, deadlineMs, policy),
+    {
+      runCommands: (...request) => dispatch.runForwarded(...request),
+      runOperation: dispatch.runOperation,
+    },
     dispatch,
   );
   components.backups?.start((id) => backupChunks(dispatch.backgroundContext('backup'), id));

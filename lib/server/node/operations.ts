@@ -30,18 +30,22 @@ import type { RunCommands } from '../../replication/pipeline/forward-service.ts'
 import { ForwardService } from '../../replication/pipeline/forward-service.ts';
 import { Forwarder } from '../../replication/pipeline/forwarder.ts';
 import { answerLeafChecks } from '../../replication/pipeline/leaf-checks.ts';
-import { LeaseGrantor } from '../../replication/pipeline/leases.ts';
+import { LeaseGrantor } from '../../replication/pipeline/lease-grantor.ts';
 import { LockTable } from '../../replication/pipeline/lock-table.ts';
 import type { NodeCoordinatorDeps } from '../../replication/pipeline/node-coordinator.ts';
 import { NodeCoordinator } from '../../replication/pipeline/node-coordinator.ts';
 import { NodeTransactions } from '../../replication/pipeline/node-transactions.ts';
+import { ParticipantService } from '../../replication/pipeline/participant-service.ts';
 import { pipelineKinds } from '../../replication/pipeline/peer-kinds.ts';
 import type { WritePipeline } from '../../replication/pipeline/pipeline.ts';
 import { applySection } from '../../replication/pipeline/proposal-draft.ts';
 import { QuorumLoader } from '../../replication/pipeline/quorum-loader.ts';
 import { TransactionService } from '../../replication/pipeline/transaction-service.ts';
 import { KeyWaits } from '../../replication/transactions/key-waits.ts';
-import type { TransactionManager } from '../../replication/transactions/transaction.ts';
+import type {
+  RunOperation,
+  TransactionManager,
+} from '../../replication/transactions/transaction.ts';
 import { UnackedPops } from '../../replication/transactions/unacked-pops.ts';
 import { WaitQueues } from '../../replication/transactions/wait-queues.ts';
 import { elementKinds, parseElementKey } from '../../storage/engine/element-keys.ts';
@@ -54,6 +58,12 @@ export interface OperationsDeps {
   readonly ownSlots: MasterSlots | undefined;
   /** Throws a `RedisError` if this node must not provide the service to that peer. */
   checkPeer(from: PeerId, service: PeerRequestCategory): void;
+}
+
+/** The command layer's entry points for the work that peers send. */
+export interface PeerCommands {
+  readonly runCommands: RunCommands;
+  readonly runOperation: RunOperation;
 }
 
 export class Operations {
@@ -73,6 +83,7 @@ export class Operations {
   readonly #commits: CommitServiceDeps;
   readonly #consensus: Consensus;
   readonly #forwarder: Forwarder;
+  readonly #grantor: LeaseGrantor;
   readonly #pipeline: WritePipeline;
   readonly #transactionService: TransactionService;
   #isSingleNode: boolean;
@@ -90,6 +101,7 @@ export class Operations {
     this.coordinator = this.#createCoordinator(records, 'client');
     this.nestedCoordinator = this.#createCoordinator(records, 'nested');
     const grantor = new LeaseGrantor(deps, this.#locks);
+    this.#grantor = grantor;
     this.#forwarder = new Forwarder(deps);
     const isSingleNode = (): boolean => this.#isSingleNode;
     const { unackedPops, waits } = this;
@@ -123,7 +135,7 @@ export class Operations {
   }
 
   /** Starts serving requests from peers. */
-  start(runCommands: RunCommands): void {
+  start({ runCommands, runOperation }: PeerCommands): void {
     const deps = this.#deps;
     const { failover, transport } = deps;
     const { checkPeer } = this.#options;
@@ -134,6 +146,8 @@ export class Operations {
       });
     const forwards = new ForwardService(deps, this.#pipeline, runCommands);
     handle(pipelineKinds.forward, 'coordinate', (request) => forwards.handle(request));
+    const participants = new ParticipantService(deps, this.#grantor, this.#pipeline, runOperation);
+    handle(pipelineKinds.executeLogs, 'coordinate', (request) => participants.handle(request));
     handle(pipelineKinds.checkLeaves, 'read', ({ body }) => answerLeafChecks(deps, body));
     handle(pipelineKinds.commit, 'keep', (request) => storeCommits(this.#commits, request));
     new PeerService(deps, { checkAllowed: checkPeer }).start();
@@ -144,6 +158,16 @@ export class Operations {
 
   stop(): void {
     this.#consensus.stop();
+  }
+
+  /** Number of slots, or of keys on a single node, that requests and leases have locked. */
+  get heldLocks(): number {
+    return this.#locks.size;
+  }
+
+  /** Number of accepted proposals whose outcome has not been settled. */
+  get openProposals(): number {
+    return this.#consensus.acceptor.held.size;
   }
 
   /** True if new operations skip the stages that involve other nodes. */

@@ -12,13 +12,9 @@ interface QuorumSizes {
 const twoMembersWarning =
   'with two members and R or W of 2, quorum requests fail if either member is down; ' +
   "use 'quorum 2 1 1' to tolerate one failure";
-const hashTagWarning =
-  'the ring has more members than replicas per key, so scripts and other atomic ' +
-  'multi-key operations require their keys to share a {hash tag}';
 
 /** Returns a warning about the limitations of this ring size, or undefined if there are none. */
 export function getRingSizeWarning(members: number, { n, r, w }: QuorumSizes): string | undefined {
-  if (members > n) return hashTagWarning;
   return members === 2 && (r === n || w === n) ? twoMembersWarning : undefined;
 }
 

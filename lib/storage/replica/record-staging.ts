@@ -18,18 +18,32 @@ import {
 import { expiryTimeMs, toWallMs } from '../../base/runtime/expiry-time.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import type { Record } from '../../model/causal/record.ts';
+import { coversDot, type VersionVector } from '../../model/causal/version-vector.ts';
 import { holdsCollection, withoutFlushed } from '../../model/causal/visibility.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import { elementKinds, parseElementKey } from '../engine/element-keys.ts';
 import type { CommitWaiter } from '../engine/write-batch.ts';
+import type { LocalActors } from '../records/actor-allocator.ts';
 import { statusAfterOverwrite } from '../records/cleanup-index.ts';
 import { CurrentRow } from '../records/current-record.ts';
 import type { FlushTimestamps } from '../records/flush-timestamps.ts';
 import { mergeIncoming } from '../records/incoming.ts';
 import { storedCollectionKind } from '../records/meta-row.ts';
-import { parentRecordKey, parseRecordKey, type RecordKey } from '../records/record-key.ts';
+import {
+  distinctKeys,
+  parentRecordKey,
+  parseRecordKey,
+  type RecordKey,
+} from '../records/record-key.ts';
 import { computeRecordStatus } from '../records/record-state.ts';
-import { encodeRecordRow, readRecord, readRecordStatus } from '../records/stored-record.ts';
+import {
+  decodeRecordRow,
+  encodeRecordRow,
+  readLocalActors,
+  readRecord,
+  readRecordStatus,
+  versionVectorIn,
+} from '../records/stored-record.ts';
 import { Collection } from './collections/collection.ts';
 import type { ElementTracker } from './collections/element-tracker.ts';
 import { hasSpaceFor, requireSpace, requireSpaceForResult, valueBytes } from './growth.ts';
@@ -343,6 +357,47 @@ export class RecordStaging implements ReplicaStore {
       }));
       return this.merge(incoming, noop, undefined);
     });
+  }
+
+  /**
+   * Checks that rows which this node staged, and another node committed, have been merged here. If
+   * so, it also stores their local actors, so that later writes do not each add an actor.
+   */
+  adopt(rows: readonly StagedRow[]): MaybePromise<boolean> {
+    const recordKeys = rows.map(({ recordKey }) => recordKey);
+    const parents = recordKeys.filter(({ isElement }) => isElement).map(parentRecordKey);
+    return this.#rows.withKeys([...recordKeys, ...distinctKeys(parents)], (find) => {
+      const covers = (recordKey: RecordKey, written: VersionVector): boolean => {
+        const stored = nonEmpty(find(recordKey) ?? emptyBytes);
+        const vv = stored === undefined ? [] : versionVectorIn(stored);
+        return written.every((dot) => coversDot(vv, dot));
+      };
+      // The row of a removed element is dropped once its key's version vector covers it.
+      const hasArrived = ({ recordKey, row }: StagedRow): boolean => {
+        this.#rows.heartbeat();
+        const vv = versionVectorIn(row);
+        return (
+          covers(recordKey, vv) || (recordKey.isElement && covers(parentRecordKey(recordKey), vv))
+        );
+      };
+      if (!rows.every(hasArrived)) return false;
+      for (const { recordKey, row } of rows)
+        if (!recordKey.isElement)
+          this.#storeActors(recordKey, find(recordKey), readLocalActors(row));
+      return true;
+    });
+  }
+
+  #storeActors(recordKey: RecordKey, found: Buffer | undefined, localActors: LocalActors): void {
+    const previous = found && nonEmpty(found);
+    if (previous === undefined) return;
+    const stored = decodeRecordRow(previous);
+    const { actors, epoch } = stored.localActors;
+    if (epoch === localActors.epoch && localActors.actors.every((actor) => actors.includes(actor)))
+      return;
+    const { crc32 } = this.#deps.system.hashes;
+    const row = encodeRecordRow(recordKey.storageKey, { ...stored, localActors }, crc32);
+    this.writeOne({ recordKey, previous, row, status: stored });
   }
 
   writeOne(staged: StagedRow): PendingWrite {

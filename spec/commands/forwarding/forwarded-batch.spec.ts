@@ -234,7 +234,7 @@ describe('MSETNX in a multi-node ring', () => {
   it('returns CROSSSLOT and writes nothing when the keys have no common coordinator', async () => {
     const pair = new TwoNodeRing('p');
     const crossSlot =
-      '-CROSSSLOT no node owns all keys of this command: use the same {hash tag} in their names';
+      '-CROSSSLOT no node owns all keys of this command: upgrade all members, or use a {hash tag}';
     expect(await pair.run('MSETNX p 1 here 2')).to.equal(crossSlot);
     expect(await pair.exec('MSETNX p 1 here 2')).to.deep.equal([crossSlot]);
     expect(await pair.run('EXISTS p here')).to.equal(0);

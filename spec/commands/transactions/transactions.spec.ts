@@ -310,6 +310,18 @@ describe('WATCH', () => {
     expect(await frame.run(session, 'exec')).to.deep.equal(['1']);
   });
 
+  it('aborts EXEC when a missing key was written by a node whose clock is behind', async () => {
+    const frame = new FakeNode({ n: 3 });
+    const session = frame.connect();
+    for (const line of ['SET k 1', 'DEL k', 'watch k']) await frame.run(session, line);
+    const key = Buffer.from('k');
+    const { record } = frame.coordinator.open(0, key);
+    const vv = [{ actor: 0, timestamp: (record.vv[0]?.timestamp ?? 0) - 1 }, ...record.vv];
+    frame.coordinator.storeAll([{ db: 0, key, record: { ...record, vv } }]);
+    frame.runSync(session, 'multi');
+    expect(await frame.run(session, 'exec')).to.equal('*nil');
+  });
+
   it('watches the key in the database that was selected at the time of WATCH', async () => {
     const frame = new FakeNode();
     const [session, other] = [frame.connect(), frame.connect()];

@@ -332,7 +332,10 @@ export class ReplicationTestNode {
     });
     this.handoff = new HintedHandoff(this.deps, () => false);
     this.operations = new Operations(this.deps, { topology, ownSlots: undefined, checkPeer: noop });
-    this.operations.start((...request) => this.runCommands(...request));
+    this.operations.start({
+      runCommands: (...request) => this.runCommands(...request),
+      runOperation: () => null,
+    });
     new TransferService(this.deps, {
       mayHaveStaleDisk: () => false,
       barrier: () => undefined,

@@ -4,12 +4,13 @@ import { Deferred } from '../../../lib/base/maybe-promise.ts';
 import { InFlight } from '../../../lib/cluster/leadership/in-flight.ts';
 import { BusyPeriods } from '../../../lib/cluster/transport/busy-periods.ts';
 import type { PeerRequestHandler } from '../../../lib/cluster/transport/transport.ts';
+import { LeaseGrantor } from '../../../lib/replication/pipeline/lease-grantor.ts';
 import {
   encodeLeaseId,
   encodeLeaseRequest,
   encodeLeaseResponse,
 } from '../../../lib/replication/pipeline/lease-messages.ts';
-import { LeaseClient, LeaseGrantor } from '../../../lib/replication/pipeline/leases.ts';
+import { LeaseClient } from '../../../lib/replication/pipeline/leases.ts';
 import { LockTable } from '../../../lib/replication/pipeline/lock-table.ts';
 import {
   type SharedTransactionState,

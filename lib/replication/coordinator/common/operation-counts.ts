@@ -26,6 +26,8 @@ export class OperationCounts {
   secondRounds = 0;
   /** Proposals that this node has committed. */
   orderedCommits = 0;
+  /** Transactions that this node executed on keys that it does not own. */
+  crossGroupTransactions = 0;
   /** Slots that this node has won, and elections that it has lost. */
   slotElections = 0;
   electionsFailed = 0;

@@ -58,7 +58,7 @@ export function quorumPolicyOfCode(code: number): QuorumPolicy | undefined {
 
 export const defaultPolicy: QuorumPolicy = quorumPolicy(undefined, 'nowhere');
 
-/** Strict quorums for the only writer of a ring, which has no need for ordered commit. */
+/** Strict quorums without ordered commit, for a node that has exclusive access by other means. */
 export const soleWriterPolicy: QuorumPolicy = { ...quorumPolicy(true, 'nowhere'), isDirect: true };
 
 /** True if only owners count toward the quorums of a request in this database. */
