@@ -200,7 +200,8 @@ class Bank {
 
   async #checkOutcome(): Promise<void> {
     const { ring } = this.#harness;
-    const [node = 0] = ring.present;
+    const stayers = ring.present.filter((member) => member !== this.#leaver);
+    const [node = 0] = stayers;
     const journal = (await ring.run(node, 'LRANGE', 'journal', 0, -1)) as readonly string[];
     const balances = new Map(this.#accounts.map((key) => [key, initialBalance]));
     for (const { id, from, to, amount, outcome } of this.#transfers) {
@@ -216,7 +217,7 @@ class Bank {
       else if (found !== expected) this.#failures.push(`X5: ${key} is ${found}, not ${expected}`);
     }
     await ring.time.advance(3000);
-    for (const member of ring.present) {
+    for (const member of stayers) {
       const info = await ring.info(member);
       for (const field of ['locks_held', 'proposals_open'])
         if (info.get(field) !== '0') this.#failures.push(`X6: ${field} is ${info.get(field)}`);

@@ -31,9 +31,34 @@ const linesOf = (text: string): readonly string[] => text.trim().split(/\n\s*/);
  */
 async function send(ring: SimRing, connection: SimConnection, line: string): Promise<unknown> {
   const words = splitInline(Buffer.from(line.replace(/^@/, ''))) ?? [];
-  const reply = await ring.time.run(connection.send(...words));
-  if (/^-(ERR|WRONGTYPE|NOGROUP) /.test(`${[reply]}`)) return 'an error';
+  return normalize(line, await ring.time.run(connection.send(...words)));
+}
+
+function normalize(line: string, reply: unknown): unknown {
+  if (line !== 'EXEC' && /^-(ERR|WRONGTYPE|NOGROUP) /.test(`${[reply]}`)) return 'an error';
   return line.startsWith('@') && Array.isArray(reply) ? reply.toSorted() : reply;
+}
+
+/** Runs the commands in a transaction whose keys have no common owner, and then reads all keys. */
+async function runInMulti(
+  ring: SimRing,
+  node: number,
+  lines: readonly string[],
+): Promise<unknown[]> {
+  const connection = await connectAndPopulate(ring, node);
+  // A command with the wrong number of arguments would abort the transaction.
+  const queue = ['EXISTS 1 2 3 4 5 6'];
+  for (const line of lines) {
+    await send(ring, connection, 'MULTI');
+    if ((await send(ring, connection, line)) === '+QUEUED') queue.push(line);
+    await send(ring, connection, 'DISCARD');
+  }
+  for (const line of ['MULTI', ...queue]) await send(ring, connection, line);
+  const replies = (await send(ring, connection, 'EXEC')) as unknown[];
+  const results = queue.map((line, at) => [line, normalize(line, replies[at])]);
+  for (const line of linesOf(readAllKeysScript))
+    results.push([line, await send(ring, connection, line)]);
+  return results;
 }
 
 async function connectAndPopulate(ring: SimRing, node: number): Promise<SimConnection> {
@@ -60,6 +85,20 @@ describe('grammar-generated commands on a seven-node ring', () => {
     };
     await fc.assert(fc.asyncProperty(dialogue, node, property), { numRuns });
   });
+
+  for (const strict of ['no', 'yes']) {
+    it(`produce the same results inside MULTI with quorum-strict ${strict}`, async () => {
+      const ring = await new SimRing(64, {
+        nodes,
+        directives: { 'quorum-strict': strict },
+      }).bootstrap();
+      const single = await new SimRing(65, { nodes: 1 }).bootstrap();
+      const property = async (lines: readonly string[], at: number): Promise<void> => {
+        expect(await runInMulti(ring, at, lines)).to.deep.equal(await runInMulti(single, 0, lines));
+      };
+      await fc.assert(fc.asyncProperty(dialogue, node, property), { numRuns: numRuns / 2 });
+    });
+  }
 
   for (const downCount of [0, 2, 4]) {
     it(`crash no node while ${downCount} are down, with or without context tracking`, async () => {

@@ -78,7 +78,7 @@ export function expiryTimeOf({ txn, deps }: Pick<CommandContext, 'txn' | 'deps'>
 /**
  * Computes a random or time-dependent value that stays the same when a script is retried. A script
  * may derive key names from the value, and a retry to lock those keys must arrive at the same
- * names. See `Transaction.memoize`.
+ * names. Cross-group transactions need it too. See `Transaction.memoize`.
  */
 export function stableAcrossRetries<T>(
   { session, txn }: Pick<CommandContext, 'session' | 'txn'>,
@@ -86,9 +86,17 @@ export function stableAcrossRetries<T>(
   compute: () => T,
   isStillValid?: (cached: T) => boolean,
 ): T {
-  return session.source === 'lua' && txn !== undefined
+  return txn !== undefined && (session.source === 'lua' || txn.mustBeRepeatable)
     ? txn.memoize(kind, compute, isStillValid)
     : compute();
+}
+
+/** Returns a source of the random numbers that order concurrent insertions into a list. */
+export function listTiebreakers({ deps, txn }: CommandContext): () => number {
+  const { random } = deps.system;
+  if (txn?.mustBeRepeatable !== true) return () => random.u48();
+  const tiebreaker = txn.memoize('tiebreaker', () => random.u48());
+  return () => tiebreaker;
 }
 
 /**

@@ -12,7 +12,7 @@ import {
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
 import { collectWithHeartbeats, mapWithHeartbeats } from '../collections/heartbeat-loops.ts';
-import { type CommandContext, wallMsOf } from '../core/command.ts';
+import { type CommandContext, listTiebreakers, wallMsOf } from '../core/command.ts';
 import { type ConsumerGroup, listConsumerGroups } from '../stream/consumer-group.ts';
 import { findLateEntries, withRecountedReads } from '../stream/late-entries.ts';
 import { Stream } from '../stream/stream.ts';
@@ -93,7 +93,7 @@ export interface CollectionContents {
 }
 
 export function fromRdbCollection(call: CommandContext, value: RdbCollection): CollectionContents {
-  const mark = (): number => call.deps.system.random.u48();
+  const mark = listTiebreakers(call);
   const kind = value.type;
   switch (value.type) {
     case 'hash':

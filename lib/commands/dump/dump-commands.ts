@@ -108,8 +108,9 @@ const restore: Handler = (call, args) => {
     const expireAtMs = parseExpiry(call, argument(args, 2), isAbsolute);
     const payload = argument(args, 3);
     const isLarge = payload.length > maxSyncPayloadBytes && shouldUseSnapshot(payload.length);
+    // Storing chunks ahead needs the key's lock, which another node's transaction would hold.
     const value =
-      isLarge && call.txn
+      isLarge && call.txn && call.session.keyEffects === undefined
         ? prepareLargePayload(call, call.txn, key, payload)
         : decodePayload(call, payload);
     if (expireAtMs !== 0 && expireAtMs <= expiryTimeOf(call)) {

@@ -10,7 +10,7 @@ import type { Element } from '../../model/collections/ordering.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { elementsAt, elementsToChange, notifyCollectionChanged } from '../collections/elements.ts';
 import type { MultiPopRequest } from '../collections/pop-request.ts';
-import { type CommandContext, wallMsOf } from '../core/command.ts';
+import { type CommandContext, listTiebreakers, wallMsOf } from '../core/command.ts';
 import { listEvent } from '../notifications/notifier.ts';
 import { isKeyword } from '../protocol/arguments.ts';
 import { keyOperation } from '../transactions/key-operations.ts';
@@ -36,12 +36,12 @@ export function pushItems(
   end: ListEnd,
   values: readonly string[],
 ): void {
-  const { random } = call.deps.system;
+  const nextTiebreaker = listTiebreakers(call);
   const nowMs = wallMsOf(call);
   const positionBeyond = end === 'left' ? positionBefore : positionAfter;
   let position = items.outerName(end === 'left' ? 'first' : 'last');
   for (const value of values) {
-    position = positionBeyond(position, nowMs, random.u48());
+    position = positionBeyond(position, nowMs, nextTiebreaker());
     items.add(position, value);
   }
   notifyCollectionChanged(call, key, pushEvents[end], items);

@@ -1,4 +1,5 @@
 /** List writes other than pushes and pops: LSET, LINSERT, LREM and LTRIM. */
+
 import { mapKey } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import {
@@ -11,7 +12,7 @@ import { ok } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { type ElementsHandler, notifyCollectionChanged } from '../collections/elements.ts';
 import { sliceWithHeartbeats } from '../collections/heartbeat-loops.ts';
-import { type CommandContext, wallMsOf } from '../core/command.ts';
+import { type CommandContext, listTiebreakers, wallMsOf } from '../core/command.ts';
 import { listEvent } from '../notifications/notifier.ts';
 import { argument, isKeyword, parseClampedInteger } from '../protocol/arguments.ts';
 import { mayBeWatched } from '../transactions/content-stamps.ts';
@@ -47,7 +48,7 @@ export const linsert: ElementsHandler = (items, call, args) => {
 /** Generates a position (sort key) that places a new item at index `rank`. */
 function positionAt(items: KeyElements, rank: number, call: CommandContext): string {
   const ranked = items.ranked('name');
-  const tiebreaker = call.deps.system.random.u48();
+  const tiebreaker = listTiebreakers(call)();
   const left = ranked.at(rank - 1)?.name;
   const right = ranked.at(rank)?.name;
   if (left === undefined) return positionBefore(right, wallMsOf(call), tiebreaker);

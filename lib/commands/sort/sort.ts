@@ -22,7 +22,13 @@ import {
   mapWithHeartbeats,
   sortWithHeartbeats,
 } from '../collections/heartbeat-loops.ts';
-import { type Command, type CommandContext, type Handler, wallMsOf } from '../core/command.ts';
+import {
+  type Command,
+  type CommandContext,
+  type Handler,
+  listTiebreakers,
+  wallMsOf,
+} from '../core/command.ts';
 import { collectionKindOf, lookUpAny } from '../keyspace/access.ts';
 import { firstArgumentKey, targetKeys } from '../metadata/command-metadata.ts';
 import { listEvent } from '../notifications/notifier.ts';
@@ -280,11 +286,10 @@ function store(
   key: Buffer,
   rows: readonly (string | undefined)[],
 ): MaybePromise<Reply> {
-  const { random } = call.deps.system;
   const values = rows.map((row) => row ?? '');
   const items = collectWithHeartbeats(
     call,
-    assignListPositions(values, wallMsOf(call), () => random.u48()),
+    assignListPositions(values, wallMsOf(call), listTiebreakers(call)),
   );
   return storeElements(call, key, 'list', items, listEvent('sortstore'));
 }

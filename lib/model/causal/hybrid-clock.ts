@@ -67,6 +67,20 @@ export class HybridClock {
   }
 
   /**
+   * Calls `run` with the clock set back to `from`, so that it gets the same timestamps as an earlier
+   * call. It may write only keys that have been locked since the clock showed `from`.
+   */
+  repeatFrom<T>(from: Timestamp, run: () => T): T {
+    const last = this.#last;
+    this.#last = from;
+    try {
+      return run();
+    } finally {
+      this.#last = Math.max(last, this.#last);
+    }
+  }
+
+  /**
    * Advances the clock to a remote timestamp. Returns false, without advancing, if the timestamp is
    * more than a second ahead.
    */

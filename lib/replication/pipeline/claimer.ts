@@ -272,10 +272,14 @@ export class Claimer {
     if (own !== undefined || receipt !== undefined) this.#replay(request, own, receipt);
     else if (identity && others.some((other) => isLaterAttempt(other.identity, identity)))
       request.abandon(new RedisError('UNCERTAIN the request has been sent again'));
-    else if (!this.#areReceiptsComplete(request, election))
-      request.abandon(
-        new RedisError('UNCERTAIN the owners no longer know whether the write was applied'),
-      );
+    else if (!this.#areReceiptsComplete(request, election)) {
+      // If the client's node still waits for this attempt, it has made no other, and may start over.
+      if (doubts === undefined && identity?.attempt === 0) request.fail(new NotCoordinator());
+      else
+        request.abandon(
+          new RedisError('UNCERTAIN the owners no longer know whether the write was applied'),
+        );
+    }
   }
 
   #replay(request: WriteRequest, own: Doubt | undefined, receipt: Receipt | undefined): void {

@@ -160,7 +160,7 @@ export class OrderedCommit implements Commit, RequestWait {
     const { consensus, replica, ring, system } = this.#deps;
     const proposal = draft.finish();
     const { id } = proposal;
-    const doubt = { proposalId: id, layout: ring.oldest, sentAtMs: system.clock.monotonicMs() };
+    const doubt = { proposalId: id, layout: ring.version, sentAtMs: system.clock.monotonicMs() };
     for (const { batch, rows } of draft.batches) batch.lease?.markCommitted(rows);
     let written: MaybePromise<void>;
     consensus.ownWrites.set(id, () => {

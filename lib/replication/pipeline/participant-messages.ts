@@ -4,9 +4,10 @@
  *   request    u8 version (1) | lease id u48 | transaction id u48 | time (7) | varint r (0 means the
  *              default) | u8 isStrict | log*
  *   log        storage key | varint count | operation*
- *   response   for each log: u8 isExpired | varint count | (u8 flags | result)*
+ *   response   for each log: u8 isExpired | varint count | (u8 flags | result | change)*
  *              | popped elements (pop-messages.ts) | varint count | (storage key | record)*
- *   flags      1 isError | 2 isWrite
+ *   flags      1 isError | 2 isWrite | 4 the key existed | 8 it exists
+ *   change     expiry time (7) for each of the flags 4 and 8
  *
  * Storage keys, operations, results, popped elements and records are length-prefixed. An operation
  * is a list of its name and arguments (base/plain-value.ts).
@@ -41,7 +42,7 @@ export interface ShippedLogs {
 }
 
 const version = 1;
-const resultFlags = { isError: 1, isWrite: 2 } as const;
+const resultFlags = { isError: 1, isWrite: 2, existed: 4, exists: 8 } as const;
 const initialBufferBytes = 512;
 
 export function encodeShippedLogs(request: ShippedLogs): Buffer {
@@ -83,10 +84,7 @@ export function encodeLogOutcomes(
   const writer = new ByteWriter(initialBufferBytes);
   for (const { isExpired, results, popped, rows } of outcomes) {
     writer.byte(Number(isExpired)).varint(results.length);
-    for (const { bytes, isError, isWrite } of results) {
-      const flags = (isError ? resultFlags.isError : 0) | (isWrite ? resultFlags.isWrite : 0);
-      writer.byte(flags).lengthPrefixed(bytes);
-    }
+    for (const result of results) writeResult(writer, result);
     writer.lengthPrefixed(encodePoppedElements(popped)).varint(rows.length);
     for (const { recordKey, row } of rows) {
       heartbeat();
@@ -117,10 +115,27 @@ export function decodeLogOutcomes(
   return outcomes;
 }
 
+function writeResult(
+  writer: ByteWriter,
+  { bytes, change, isError, isWrite }: OperationResult,
+): void {
+  const [before, after] = change;
+  const flags =
+    (isError ? resultFlags.isError : 0) |
+    (isWrite ? resultFlags.isWrite : 0) |
+    (before === null ? 0 : resultFlags.existed) |
+    (after === null ? 0 : resultFlags.exists);
+  writer.byte(flags).lengthPrefixed(bytes);
+  for (const expireAtMs of change) if (expireAtMs !== null) writer.timestamp(expireAtMs);
+}
+
 function readResult(reader: ByteReader): OperationResult {
   const flags = reader.byte();
+  const readExpiry = (flag: number): number | null =>
+    (flags & flag) === 0 ? null : reader.timeMs();
   return {
     bytes: readBytes(reader),
+    change: [readExpiry(resultFlags.existed), readExpiry(resultFlags.exists)],
     isError: (flags & resultFlags.isError) !== 0,
     isWrite: (flags & resultFlags.isWrite) !== 0,
   };

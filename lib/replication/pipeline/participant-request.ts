@@ -8,6 +8,7 @@ import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import { isExpired } from '../../model/causal/visibility.ts';
 import type { KeyLocator } from '../../storage/records/record-key.ts';
 import type { StagedRow } from '../../storage/replica/record-store.ts';
+import type { Replica } from '../../storage/replica/replica.ts';
 import { recordOperations } from '../transactions/record-operations.ts';
 import type { LogOutcome, OperationResult } from '../transactions/remote-logs.ts';
 import { controlOperations } from '../transactions/remote-logs.ts';
@@ -21,30 +22,33 @@ import type { WriteRequest } from './write-request.ts';
 export interface ParticipantDeps {
   readonly locator: KeyLocator;
   readonly runOperation: RunOperation;
-  /** Makes this node's later timestamps newer than a flush. */
-  observeFlush(timestamp: Timestamp): void;
+  readonly replica: Pick<Replica, 'dotSource' | 'flushed'>;
 }
 
 export interface ParticipantOptions {
   readonly r: number | undefined;
   readonly steps: StepCache;
+  /** The clock reading before each key's first execution under this lease, by key id. */
+  readonly startedAt: Map<string, Timestamp>;
   /** Takes the place of the lock stage, because the lease holds the lock. */
   schedule(request: WriteRequest): void;
 }
 
-const controlResult: OperationResult = { bytes: emptyBytes, isError: false, isWrite: true };
+const controlResult = { bytes: emptyBytes, isError: false, isWrite: true };
 
 /** Its result is an outcome without rows; `outcome` has them once it has succeeded. */
 export class ParticipantRequest extends TransactionRequest<readonly OperationResult[]> {
   readonly schedule: ParticipantOptions['schedule'];
   outcome: LogOutcome | undefined;
 
-  constructor(deps: ParticipantDeps, log: ShippedLog, { r, steps, schedule }: ParticipantOptions) {
+  constructor(deps: ParticipantDeps, log: ShippedLog, options: ParticipantOptions) {
+    const { r, steps, schedule } = options;
     const key = { db: log.recordKey.db, key: log.recordKey.key };
     super(
       deps.locator,
       { keys: [key], r, traits: { declaresAllKeys: true } },
-      (txn) => executeLog(deps, txn, key, log.operations),
+      (txn) =>
+        withRepeatableDots(deps, log, options, () => executeLog(deps, txn, key, log.operations)),
       steps,
     );
     this.schedule = schedule;
@@ -63,6 +67,19 @@ export class ParticipantRequest extends TransactionRequest<readonly OperationRes
   }
 }
 
+/** Later operations may contain the version vectors that an earlier execution has returned. */
+function withRepeatableDots<T>(
+  { replica }: ParticipantDeps,
+  { recordKey: { db, id } }: ShippedLog,
+  { startedAt }: ParticipantOptions,
+  run: () => T,
+): T {
+  const { clock, wallClock } = replica.dotSource;
+  const from = startedAt.get(id) ?? clock.tick(wallClock.wallMs());
+  startedAt.set(id, from);
+  return clock.repeatFrom(Math.max(from, replica.flushed.of(db)), run);
+}
+
 function executeLog(
   deps: ParticipantDeps,
   txn: TransactionAttempt,
@@ -72,7 +89,8 @@ function executeLog(
   const { view } = txn;
   const heartbeat = (): void => txn.heartbeat();
   const marks: number[] = [];
-  return operations.map((operation) => {
+  txn.mustBeRepeatable = true;
+  const execute = (operation: Buffer): Omit<OperationResult, 'change'> => {
     const [name, ...args] = decodePlainValue(operation, heartbeat) as [string, ...PlainValue[]];
     const mark = txn.mark();
     marks.push(mark);
@@ -82,13 +100,13 @@ function executeLog(
       return controlResult;
     }
     if (name === controlOperations.flush) {
-      deps.observeFlush(Number(args[0]));
+      deps.replica.dotSource.clock.advanceTo(Number(args[0]));
       view.applyFlush([key.db], Number(args[0]));
       return controlResult;
     }
     try {
-      const execute = recordOperations.get(name);
-      const value = execute ? execute(view, key, args) : deps.runOperation(txn, key, name, args);
+      const onRecord = recordOperations.get(name);
+      const value = onRecord ? onRecord(view, key, args) : deps.runOperation(txn, key, name, args);
       const bytes = encodePlainValue(value, heartbeat);
       return { bytes, isError: false, isWrite: txn.mark() !== mark };
     } catch (error) {
@@ -96,5 +114,9 @@ function executeLog(
       txn.revert(mark);
       return { bytes: Buffer.from(error.message), isError: true, isWrite: false };
     }
+  };
+  return operations.map((operation) => {
+    const { bytes, isError, isWrite } = execute(operation);
+    return { bytes, isError, isWrite, change: view.changeOf(key.db, key.key) };
   });
 }

@@ -14,6 +14,7 @@ import type { System, Timer } from '../../base/runtime/interfaces.ts';
 import { sleepFor } from '../../base/runtime/interfaces.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { PeerRequest } from '../../cluster/transport/transport.ts';
+import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import type { KeyLocator } from '../../storage/records/record-key.ts';
 import type { StagedRow } from '../../storage/replica/record-store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
@@ -67,11 +68,7 @@ export class ParticipantService {
     this.#deps = deps;
     this.#grantor = grantor;
     this.#pipeline = pipeline;
-    this.#requestDeps = {
-      locator: deps.locator,
-      runOperation,
-      observeFlush: (timestamp) => deps.replica.dotSource.clock.advanceTo(timestamp),
-    };
+    this.#requestDeps = { locator: deps.locator, replica: deps.replica, runOperation };
   }
 
   handle({ from, body }: PeerRequest): MaybePromise<Buffer> {
@@ -84,11 +81,12 @@ export class ParticipantService {
     if (lease === undefined || !shipped.logs.every(isLeased)) throw new NotCoordinator();
     const participation = this.#join(lease, shipped);
     const { steps } = this.#choicesOf(shipped.transactionId);
+    const { schedule, startedAt } = participation;
     const requests = shipped.logs.map((log) => {
       const { id } = log.recordKey;
       const own = steps.get(id) ?? new StepCache();
       steps.set(id, own);
-      const options = { r: shipped.r, steps: own, schedule: participation.schedule };
+      const options = { r: shipped.r, steps: own, schedule, startedAt };
       const request = new ParticipantRequest(this.#requestDeps, log, options);
       request.policy = shipped.isStrict ? soleWriterPolicy : quorumPolicy(false, 'nowhere');
       request.isCurrent = participation.current.has(id);
@@ -136,6 +134,8 @@ export class ParticipantService {
 class Participation implements BatchOwner, LeaseUse {
   /** The keys whose local copy has been found equal to a quorum's, by key id. */
   readonly current = new Set<string>();
+  /** See `ParticipantOptions`. */
+  readonly startedAt = new Map<string, Timestamp>();
   hasEnded = false;
   readonly #deps: ParticipantServiceDeps;
   readonly #pipeline: Pipeline;

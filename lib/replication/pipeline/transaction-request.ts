@@ -145,6 +145,7 @@ export class TransactionRequest<T = unknown> extends WriteRequest<T> {
   prepareRerun(attempt: TransactionAttempt, mayLoad: (recordKey: RecordKey) => boolean): void {
     const { missing, stagedRecords, needsFullCollections } = attempt.view;
     if (missing.length > 0) this.steps.recordMiss(attempt.lastValidStep, attempt.lastValidCommand);
+    else this.remoteLogs?.requireProgress();
     // Loading may evict keys that were cached, so from the second rerun on, load those as well.
     const cached = this.reruns > 0 ? stagedRecords.map(({ recordKey }) => recordKey) : [];
     this.reruns += 1;

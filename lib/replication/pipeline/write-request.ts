@@ -50,7 +50,9 @@ export interface RequestWait {
 }
 
 /** A proposal of this node that contains the request, and whose outcome is unknown. */
-export interface Doubt extends Pick<RequestIdentity, 'layout' | 'sentAtMs'> {
+export interface Doubt extends Pick<RequestIdentity, 'sentAtMs'> {
+  /** The newest layout whose owners voted on the proposal, and so would have its receipt. */
+  readonly layout: number;
   readonly proposalId: number;
   readonly execution: { resolve(): void };
 }

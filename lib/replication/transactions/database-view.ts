@@ -10,7 +10,7 @@ import type {
   DatabaseCounts,
   KeyScanPage,
 } from '../coordinator/common/coordinator.ts';
-import type { KeyChange } from './record-operations.ts';
+import type { KeyChange } from './remote-logs.ts';
 
 export interface DatabaseChanges {
   /** The keys that the transaction has written. */

@@ -16,16 +16,12 @@ import type { PutRequest, UpdateResult, WriteOptions } from '../coordinator/comm
 import { isBlindSet } from '../coordinator/common/update-core.ts';
 import type { DatabaseKey, RemoteOperation } from './transaction.ts';
 
-/** A key's expiry before and after the transaction's writes: 0 for none, null if it is absent. */
-export type KeyChange = readonly [before: number | null, after: number | null];
-
 /** The part of a transaction's view on which the operations run. */
 export interface RecordAccess {
   read(db: number, key: Buffer): VisibleValue | undefined;
   readRecord(db: number, key: Buffer): Record;
   update(db: number, key: Buffer, update: Update, options?: WriteOptions): UpdateResult;
   put(db: number, key: Buffer, request: PutRequest): VersionVector;
-  changeOf(db: number, key: Buffer): KeyChange;
 }
 
 type PlainVisible = readonly [bytes: Buffer, expireAtMs: number, kind: number | null] | null;
@@ -38,7 +34,6 @@ type Execute = (view: RecordAccess, key: DatabaseKey, args: readonly PlainValue[
 export const recordOperations: ReadonlyMap<string, Execute> = new Map<string, Execute>([
   ['read', (view, { db, key }) => fromVisible(view.read(db, key))],
   ['record', (view, { db, key }) => encodeRecord(view.readRecord(db, key))],
-  ['change', (view, { db, key }) => view.changeOf(db, key)],
   [
     'update',
     (view, { db, key }, args): PlainUpdateResult => {
@@ -80,10 +75,6 @@ export class RemoteRecords implements RecordAccess {
 
   readRecord(db: number, key: Buffer): Record {
     return decodeRecord(this.#call('record', { db, key }) as Buffer);
-  }
-
-  changeOf(db: number, key: Buffer): KeyChange {
-    return this.#call('change', { db, key }) as KeyChange;
   }
 
   update(db: number, key: Buffer, update: Update, options?: WriteOptions): UpdateResult {

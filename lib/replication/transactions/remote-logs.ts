@@ -8,17 +8,23 @@
  */
 
 import { sameBytes } from '../../base/bytes.ts';
+import { RedisError } from '../../base/errors.ts';
 import { encodePlainValue } from '../../base/plain-value.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { StagedRow } from '../../storage/replica/record-store.ts';
 import type { PoppedElements } from './key-elements.ts';
 
+/** A key's expiry before and after the transaction's writes: 0 for none, null if it is absent. */
+export type KeyChange = readonly [before: number | null, after: number | null];
+
 export interface OperationResult {
   /** An encoded `PlainValue`, or the text of an error. */
   readonly bytes: Buffer;
   readonly isError: boolean;
   readonly isWrite: boolean;
+  /** The effect of the log up to here, for commands such as DBSIZE. */
+  readonly change: KeyChange;
 }
 
 /** What a key's coordinator returns for a log. Nothing has been stored. */
@@ -41,6 +47,9 @@ export const controlOperations = { undo: 'undo', flush: 'flush' } as const;
 
 /** A run may guess this many results by analogy, plus twice as many as it has known. */
 const minAnalogies = 32;
+const maxFruitlessRuns = 50;
+const divergedError =
+  'TRYAGAIN the transaction sent different commands on every attempt; nothing was written';
 
 export class KeyLog {
   readonly recordKey: RecordKey;
@@ -67,6 +76,12 @@ export class KeyLog {
     if (this.writes === 0) return false;
     const unused = this.outcome?.results.slice(this.#known) ?? [];
     return this.#known < this.operations.length || unused.some(({ isWrite }) => isWrite);
+  }
+
+  /** The effect of the run's operations. Undefined if the result of the last one is unknown. */
+  get change(): KeyChange | undefined {
+    const isKnown = this.#known === this.operations.length;
+    return isKnown ? this.outcome?.results[this.#known - 1]?.change : undefined;
   }
 
   beginRun(lease: object | undefined): void {
@@ -135,9 +150,30 @@ export class RemoteLogs {
   #analogiesLeft = 0;
   #flushes: Timestamp[] | undefined;
   #flushCount = 0;
+  /** Number of results that the run knew before its first guess, and the most of any run so far. */
+  #progress = 0;
+  #bestProgress = 0;
+  #fruitlessRuns = 0;
+
+  get isEmpty(): boolean {
+    return this.#logs === undefined;
+  }
+
+  /** Called before a rerun. Throws if the operations keep changing between runs. */
+  requireProgress(): void {
+    if (!this.hasGuessed) return;
+    this.#fruitlessRuns = this.#progress > this.#bestProgress ? 0 : this.#fruitlessRuns + 1;
+    this.#bestProgress = Math.max(this.#progress, this.#bestProgress);
+    if (this.#fruitlessRuns > maxFruitlessRuns) throw new RedisError(divergedError);
+  }
 
   beginRun(lease: object | undefined): void {
-    if (lease === undefined || lease !== this.#lease) this.#flushes = undefined;
+    if (lease === undefined || lease !== this.#lease) {
+      this.#flushes = undefined;
+      this.#bestProgress = 0;
+      this.#fruitlessRuns = 0;
+    }
+    this.#progress = 0;
     for (const log of this.#logs?.values() ?? []) log.beginRun(lease);
     this.#lease = lease;
     this.used = [];
@@ -179,6 +215,7 @@ export class RemoteLogs {
       this.#examples ??= new Map();
       this.#examples.set(operation.kind, result);
       this.#analogiesLeft += 2;
+      if (!this.hasGuessed) this.#progress += 1;
     }
     return result;
   }
@@ -195,9 +232,14 @@ export class RemoteLogs {
     return example;
   }
 
-  /** A run that is being discarded reverts its changes too, which must not shorten its logs. */
-  undo(log: KeyLog, index: number): void {
-    if (this.#isRunning && !this.hasGuessed) log.undo(index);
+  /**
+   * A run that is being discarded reverts its changes too, which must not shorten its logs.
+   * Returns false if the state of the key is now unknown.
+   */
+  undo(log: KeyLog, index: number): boolean {
+    if (!this.#isRunning || this.hasGuessed) return true;
+    log.undo(index);
+    return log.writes === 0 || log.change !== undefined;
   }
 
   /** Repeats the timestamps of an earlier run, because remote rows must stay newer than the flush. */

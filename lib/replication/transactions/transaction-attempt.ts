@@ -21,6 +21,7 @@ export class TransactionAttempt implements Transaction {
   readonly view: TransactionView;
   readonly nowMs: number;
   readonly mayHaveRemoteKeys: boolean;
+  mustBeRepeatable: boolean;
   /**
    * The error of a command that failed after a flush. A flush cannot be undone separately, so the
    * transaction fails.
@@ -49,6 +50,7 @@ export class TransactionAttempt implements Transaction {
   ) {
     this.nowMs = source.nowMs;
     this.mayHaveRemoteKeys = remoteLogs !== undefined;
+    this.mustBeRepeatable = remoteLogs?.isEmpty === false;
     this.#steps = steps;
     this.#furthest = steps.furthest;
     this.view = new TransactionView(backend, source, stagedRecords, this, remoteLogs);

@@ -56,8 +56,8 @@ import { type KeyOwnersView, mustDeleteIndividually } from './emptied-keys.ts';
 import { KeyElements, type PoppedElements, type TransactionChanges } from './key-elements.ts';
 import { PatchedValues, toStringPatch } from './patched-values.ts';
 import { planReconciliation, survivingCollection } from './reconcile.ts';
-import { type KeyChange, type RecordAccess, RemoteRecords } from './record-operations.ts';
-import type { RemoteLogs } from './remote-logs.ts';
+import { type RecordAccess, RemoteRecords } from './record-operations.ts';
+import type { KeyChange, RemoteLogs } from './remote-logs.ts';
 import {
   type DatabaseKey,
   databaseKeyId,
@@ -186,7 +186,9 @@ export class TransactionView implements Coordinator, TransactionChanges {
     if (known === undefined) this.#hasOutdatedLogs = true;
     else if (known.isWrite) {
       const index = log.operations.length - 1;
-      this.#addRemoteWrite(recordKey, () => logs.undo(log, index));
+      this.#addRemoteWrite(recordKey, () => {
+        if (!logs.undo(log, index)) this.#hasOutdatedLogs = true;
+      });
     }
     const result = known ?? logs.guess(log, kind);
     if (result === undefined) return this.#guess(guess);
@@ -459,8 +461,9 @@ export class TransactionView implements Coordinator, TransactionChanges {
     return this.#database(db).counts();
   }
 
+  /** The key must be local. */
   changeOf(db: number, key: Buffer): KeyChange {
-    return this.#remote(key)?.changeOf(db, key) ?? this.#changeOf(this.#open(db, key));
+    return this.#changeOf(this.#open(db, key));
   }
 
   #changeOf({ record, stored }: StagedRecord): KeyChange {
@@ -471,13 +474,11 @@ export class TransactionView implements Coordinator, TransactionChanges {
   }
 
   #database(db: number): DatabaseView {
-    const local = this.stagedRecords.filter(({ isChanged }) => isChanged);
-    const remote = this.#remoteLogs?.used.filter(({ writes }) => writes > 0) ?? [];
-    const changed = [...local, ...remote]
-      .filter(({ recordKey }) => recordKey.db === db)
-      .map(({ recordKey: { key } }) => ({ key, change: this.changeOf(db, key) }));
-    // The result is cached for later runs, so it must not depend on a guess.
-    if (this.#hasOutdatedLogs) throw notLoaded;
+    const changed = this.stagedRecords
+      .filter(({ recordKey, isChanged }) => isChanged && recordKey.db === db)
+      .map((staged) => ({ key: staged.recordKey.key, change: this.#changeOf(staged) }));
+    for (const { change, recordKey, writes } of this.#remoteLogs?.used ?? [])
+      if (writes > 0 && recordKey.db === db && change) changed.push({ key: recordKey.key, change });
     return new DatabaseView(this.#backend.outside, db, {
       changed,
       isFlushed: this.flushes.has(db),

@@ -44,6 +44,8 @@ export interface Transaction {
   anyElements(db: number, key: Buffer): KeyElements | undefined;
   /** False if this node owns every key that the transaction could use. */
   readonly mayHaveRemoteKeys: boolean;
+  /** True if results pass between nodes, so that every run must make the same random choices. */
+  readonly mustBeRepeatable: boolean;
   /**
    * True if this node does not own the key. `coordinator` still reaches it, but its elements can only
    * be used through `runRemote`.
