@@ -23,11 +23,13 @@ export interface Producer extends Closable {
   add(job: Job): Promise<unknown>;
 }
 
+type OnError = (error: Error) => void;
+
 export interface JobLibrary {
   readonly name: string;
-  producer(at: Address): Producer;
+  producer(at: Address, onError: OnError): Producer;
   /** Runs `concurrency` jobs at a time. */
-  worker(at: Address, concurrency: number, run: (name: string) => void): Closable;
+  worker(at: Address, concurrency: number, run: (name: string) => void, onError: OnError): Closable;
 }
 
 const queueName = 'jobs';
@@ -36,9 +38,6 @@ const stalledMs = 5000;
 /** Allow many stalls, because every kill may stall the same job again. */
 const stalls = { stalledInterval: stalledMs, lockDuration: stalledMs, maxStalledCount: 10 };
 
-/** Ignores connection errors, which are expected when nodes are killed. */
-function ignore(): void {}
-
 function optionsOf({ name, priority, delayMs }: Job) {
   return { jobId: name, priority, delay: delayMs };
 }
@@ -46,25 +45,25 @@ function optionsOf({ name, priority, delayMs }: Job) {
 export const jobLibraries: readonly JobLibrary[] = [
   {
     name: 'bullmq',
-    producer({ host, port }) {
-      const queue = new Queue(queueName, { connection: { host, port } }).on('error', ignore);
+    producer({ host, port }, onError) {
+      const queue = new Queue(queueName, { connection: { host, port } }).on('error', onError);
       return { add: (job) => queue.add('job', {}, optionsOf(job)), close: () => queue.close() };
     },
-    worker({ host, port }, concurrency, run) {
+    worker({ host, port }, concurrency, run, onError) {
       const options = { connection: { host, port }, concurrency, ...stalls };
-      return new Worker(queueName, async ({ id = '' }) => run(id), options).on('error', ignore);
+      return new Worker(queueName, async ({ id = '' }) => run(id), options).on('error', onError);
     },
   },
   {
     name: 'bull',
-    producer({ host, port }) {
-      const queue = new Bull(queueName, { redis: { host, port } }).on('error', ignore);
+    producer({ host, port }, onError) {
+      const queue = new Bull(queueName, { redis: { host, port } }).on('error', onError);
       return { add: (job) => queue.add({}, optionsOf(job)), close: () => queue.close() };
     },
-    worker({ host, port }, concurrency, run) {
+    worker({ host, port }, concurrency, run, onError) {
       const queue = new Bull(queueName, { redis: { host, port }, settings: stalls });
-      queue.process(concurrency, async ({ id }) => run(String(id))).catch(ignore);
-      return queue.on('error', ignore);
+      queue.process(concurrency, async ({ id }) => run(String(id))).catch(onError);
+      return queue.on('error', onError);
     },
   },
 ];

@@ -38,6 +38,8 @@ class Application {
   readonly done = new Set<string>();
   /** Earliest permitted start time of each job, by name. */
   readonly dueAtMs = new Map<string, number>();
+  /** Errors that the library has reported. They are expected when nodes are killed. */
+  readonly errors: string[] = [];
   readonly #library: JobLibrary;
   readonly #ring: RingProcess;
   readonly #open: Closable[] = [];
@@ -47,9 +49,11 @@ class Application {
     this.#ring = ring;
   }
 
+  readonly #onError = ({ message }: Error): void => void this.errors.push(message);
+
   /** Adds all jobs, making up to `tries` attempts for each. */
   async produce(tries: number): Promise<void> {
-    const producers = this.#ring.nodes.map((node) => this.#library.producer(node));
+    const producers = this.#ring.nodes.map((node) => this.#library.producer(node, this.#onError));
     this.#open.push(...producers);
     const add = (job: Job, left: number): Promise<unknown> =>
       pickRandom(producers)
@@ -72,7 +76,7 @@ class Application {
         this.runs.push({ name, worker, atMs: Date.now() });
         this.done.add(name);
       };
-      this.#open.push(this.#library.worker(node, concurrency, run));
+      this.#open.push(this.#library.worker(node, concurrency, run, this.#onError));
     }
   }
 
@@ -144,10 +148,37 @@ async function runWithKills(
   report.log(`ran twice: ${application.repeated.join(' ') || 'none'}`);
 }
 
+async function runWithResize(
+  report: TrialReport,
+  application: Application,
+  ring: RingProcess,
+): Promise<void> {
+  const steps = ['join', 'join', 'join', 'leave', 'leave', 'leave'];
+  const resize = async (): Promise<void> => {
+    for (const [index, step] of steps.entries()) {
+      await application.waitForJobs((jobs.length * (index + 1)) / (steps.length + 2));
+      if (step === 'leave') await ring.leave(ring.node(ring.nodes.length - 1), doneWithinMs);
+      else {
+        await ring.add();
+        await ring.waitUntilReady(ring.nodes.length - 1);
+        await ring.waitUntilStable(doneWithinMs);
+      }
+      report.log(`${ring.nodes.length} nodes after ${application.done.size} jobs`);
+    }
+  };
+  application.work(busyConcurrency);
+  await Promise.all([application.produce(1), resize()]);
+  await application.waitForJobs(jobs.length);
+  report.checkNone('no error is reported', application.errors);
+  await application.close();
+  report.checkNone('no job runs twice', application.repeated);
+}
+
 const settings = [
   { name: '1', nodes: 1, summary: 'on one node', run: runHealthy },
   { name: '3', nodes: 3, summary: 'on three nodes', run: runHealthy },
   { name: 'kills', nodes: 3, summary: 'while each of three nodes is killed', run: runWithKills },
+  { name: 'resize', nodes: 3, summary: 'while three nodes join and leave', run: runWithResize },
 ];
 
 export function createJobTrials(library: JobLibrary): readonly Trial[] {
