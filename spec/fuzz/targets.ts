@@ -7,6 +7,7 @@ import { activityTargets } from './activity-targets.ts';
 import { clientTargets } from './client-targets.ts';
 import { diskTargets } from './disk-targets.ts';
 import { memberTargets } from './member-targets.ts';
+import { participantTargets } from './participant-targets.ts';
 import { peerTargets } from './peer-targets.ts';
 import { pipelineTargets } from './pipeline-targets.ts';
 import { streamElementTargets } from './stream-targets.ts';
@@ -18,6 +19,7 @@ export const targets: readonly FuzzTarget[] = [
   ...peerTargets,
   ...activityTargets,
   ...pipelineTargets,
+  ...participantTargets,
   ...streamElementTargets,
   ...userTargets,
   ...memberTargets,

@@ -6,6 +6,7 @@
 
 import { collectionMutants } from './collection-mutants.ts';
 import { counterMutants } from './counter-mutants.ts';
+import { crossGroupMutants } from './cross-group-mutants.ts';
 import { importMutants } from './import-mutants.ts';
 import { linearMutants } from './linear-mutants.ts';
 import { multiKeyMutants } from './multi-key-mutants.ts';
@@ -482,6 +483,7 @@ export const mutants: readonly Mutant[] = [
   ...collectionMutants,
   ...importMutants,
   ...orderedMutants,
+  ...crossGroupMutants,
   ...counterMutants,
   ...sentinelMutants,
   ...transactionMutants,

@@ -1,0 +1,59 @@
+/** Mutants for cross-group transactions. */
+
+import type { Mutant } from './mutant-types.ts';
+
+export const crossGroupMutants: readonly Mutant[] = [
+  {
+    name: 'cross-group-shows-part',
+    why: 'plain reads see one group of a transaction before another has it',
+    only: 'cross-group',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/hidden-keys.ts',
+        find: 'if (this.#commits.has(name)) return;',
+        replace: 'if (name) return;',
+      },
+    ],
+  },
+  {
+    name: 'cross-group-keeps-results',
+    why: 'remote results are reused under a later lease',
+    only: 'cross-group',
+    edits: [
+      {
+        file: 'lib/replication/transactions/remote-logs.ts',
+        find: 'if (lease !== this.#lease) this.#lease = undefined;',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'cross-group-unlocks-early',
+    why: 'the leases end before every group has stored its rows',
+    only: 'cross-group',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/cross-group-commit.ts',
+        find: 'if (groups.length > 1) batch?.lease?.holdUntil(done);',
+        replace: '',
+      },
+      {
+        file: 'lib/replication/pipeline/participant-service.ts',
+        find: 'rows.length === 0 ? undefined',
+        replace: 'rows.length >= 0 ? undefined',
+      },
+    ],
+  },
+  {
+    name: 'cross-group-extends-unlocked',
+    why: 'a key that a script discovers is used although its lease was refused',
+    only: 'cross-group',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/leases.ts',
+        find: 'if (!leadership.grantsLeases || !this.#locks.areFree(ownSlots)) return false;',
+        replace: 'if (!this.#locks.areFree(ownSlots)) return true;',
+      },
+    ],
+  },
+];
