@@ -12,6 +12,7 @@ import { pipelineTargets } from './pipeline-targets.ts';
 import { streamElementTargets } from './stream-targets.ts';
 import type { FuzzTarget } from './target.ts';
 import { userTargets } from './user-targets.ts';
+import { waitTargets } from './wait-targets.ts';
 
 export const targets: readonly FuzzTarget[] = [
   ...clientTargets,
@@ -20,6 +21,7 @@ export const targets: readonly FuzzTarget[] = [
   ...pipelineTargets,
   ...streamElementTargets,
   ...userTargets,
+  ...waitTargets,
   ...memberTargets,
   ...diskTargets,
 ];

@@ -47,6 +47,7 @@ import {
 import { ClientRegistry } from '../../lib/server/clients/client-registry.ts';
 import { Config } from '../../lib/server/config/config.ts';
 import { SimFiles } from '../sim/sim-files.ts';
+import { createLocalWaits } from './local-waits.ts';
 import { ManualTime } from './manual-time.ts';
 import { MemoryCoordinator } from './memory-coordinator.ts';
 import { MemoryTransactions } from './memory-transactions.ts';
@@ -247,15 +248,7 @@ export class FakeNode {
         unackedPops: {
           fromReceipt: () => ({ receipt: emptyBytes, confirm: noop, requeue: noop }),
         },
-        waits: {
-          begin: () => ({
-            resume: noop,
-            suspend: noop,
-            retry: (again) => system.timers.after(200, again),
-            end: noop,
-          }),
-          count: 0,
-        },
+        waits: createLocalWaits(system),
         contexts: createContextCodec(Buffer.alloc(16, 7), system.hashes),
         keysInSlot: (slot) => this.keysInSlot(slot),
         lastPurgedTimestamp: () => 0,

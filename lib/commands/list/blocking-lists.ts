@@ -1,11 +1,12 @@
 /** Blocking list commands, which wait until a list has an element. */
 import { nullArray } from '../../redis/resp/reply.ts';
+import { listQueue } from '../../replication/transactions/wait-queues.ts';
+import type { UnblockErrorResolver } from '../collections/blocked-command.ts';
 import {
   blockingHandler,
   blockingMultiPopHandler,
   blockingPopHandler,
   parseTrailingTimeout,
-  type UnblockErrorResolver,
 } from '../collections/blocking.ts';
 import { toBulks, withArgumentCheck } from '../collections/elements.ts';
 import { parseMultiPopRequest } from '../collections/pop-request.ts';
@@ -16,12 +17,9 @@ import { argument, firstKey } from '../protocol/arguments.ts';
 import { createListMoveHandler, type ListEndsParser } from './list-move.ts';
 import { type ListEnd, listEnds, parseListEnd, popFromFirstList } from './list-operations.ts';
 
-/** Name of the wait queue. Clients blocked on another data type wait in a separate queue. */
-const waitQueue = 'list';
-
 /** BLPOP and BRPOP. */
 function createPopHandler(end: ListEnd): Handler {
-  return blockingPopHandler(waitQueue, (call, keys) => {
+  return blockingPopHandler(listQueue, (call, keys) => {
     const popped = popFromFirstList(call, { keys, end, count: 1 });
     return popped === undefined ? nullArray : [popped.key, ...toBulks(popped.items)];
   });
@@ -29,7 +27,7 @@ function createPopHandler(end: ListEnd): Handler {
 
 const blmpop = withArgumentCheck(
   (args) => void parseMultiPopRequest(args, 2, listEnds),
-  blockingMultiPopHandler(waitQueue, (call, args) => {
+  blockingMultiPopHandler(listQueue, (call, args) => {
     const popped = popFromFirstList(call, parseMultiPopRequest(args, 2, listEnds));
     return popped === undefined ? nullArray : [popped.key, toBulks(popped.items)];
   }),
@@ -51,10 +49,11 @@ function blockingMoveHandler(parseEnds: ListEndsParser): Handler {
   const handler = blockingHandler({
     attempt: createListMoveHandler(parseEnds),
     keysOf: firstKey,
-    forSingleKey: (args) => args,
+    forKeys: (args) => args,
+    needsKey: true,
     timeoutOf: parseTrailingTimeout,
     timeoutReply: nullArray,
-    queueOf: () => waitQueue,
+    queueOf: () => listQueue,
     consumedKey: (_, args) => args[1],
     unblockError: failOnWrongTargetType,
   });

@@ -1,5 +1,6 @@
 /** Blocking sorted set commands, which wait until a sorted set has a member. */
 import { nullArray } from '../../redis/resp/reply.ts';
+import { sortedSetQueue } from '../../replication/transactions/wait-queues.ts';
 import { blockingMultiPopHandler, blockingPopHandler } from '../collections/blocking.ts';
 import { withArgumentCheck } from '../collections/elements.ts';
 import { parseMultiPopRequest } from '../collections/pop-request.ts';
@@ -8,12 +9,9 @@ import { allButLastArgumentKeys } from '../metadata/command-metadata.ts';
 import { popFromFirstSortedSet, popMembers, type SortedSetEnd, sortedSetEnds } from './pops.ts';
 import { memberWithScore } from './replies.ts';
 
-/** Name of the wait queue. Clients blocked on another data type wait in a separate queue. */
-const waitQueue = 'sorted set';
-
 /** BZPOPMIN and BZPOPMAX. */
 function createPopHandler(end: SortedSetEnd): Handler {
-  return blockingPopHandler(waitQueue, (call, keys) => {
+  return blockingPopHandler(sortedSetQueue, (call, keys) => {
     for (const key of keys) {
       const [member] = popMembers(call, key, end, 1);
       if (member !== undefined) return [key, ...memberWithScore(member)];
@@ -24,7 +22,7 @@ function createPopHandler(end: SortedSetEnd): Handler {
 
 const bzmpop = withArgumentCheck(
   (args) => void parseMultiPopRequest(args, 2, sortedSetEnds),
-  blockingMultiPopHandler(waitQueue, (call, args) =>
+  blockingMultiPopHandler(sortedSetQueue, (call, args) =>
     popFromFirstSortedSet(call, parseMultiPopRequest(args, 2, sortedSetEnds)),
   ),
 );

@@ -5,13 +5,11 @@
 
 import { mapKey, ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { GroupedReply, nullArray, type Reply } from '../../redis/resp/reply.ts';
 import { consumerGroupQueue } from '../../replication/transactions/wait-queues.ts';
-import {
-  awaitBeforeBlocking,
-  blockingHandler,
-  type UnblockErrorResolver,
-} from '../collections/blocking.ts';
+import { shareRead, type UnblockErrorResolver } from '../collections/blocked-command.ts';
+import { awaitBeforeBlocking, blockingHandler } from '../collections/blocking.ts';
 import { atomicOnKeys } from '../collections/elements.ts';
 import { mapWithHeartbeats } from '../collections/heartbeat-loops.ts';
 import { type Command, type CommandContext, type Handler, wallMsOf } from '../core/command.ts';
@@ -211,8 +209,9 @@ function readHandler(forGroup: boolean): Handler {
   const waiting = {
     attempt: atomicOnKeys(keysOf, run, readSequentially),
     keysOf,
-    forSingleKey: (args: readonly Buffer[], at: number) =>
-      singleStreamRequest(args, parseReadRequest(args, forGroup), at),
+    forKeys: (args: readonly Buffer[], indexes: readonly number[]) =>
+      selectStreams(args, parseReadRequest(args, forGroup), indexes),
+    positionsOf: (args: readonly Buffer[]) => parseReadRequest(args, forGroup).after,
     timeoutOf: (args: readonly Buffer[]) => parseReadRequest(args, forGroup).blockMs,
     retryArgs: (args: readonly Buffer[]) => withCount(args, parseReadRequest(args, forGroup)),
     timeoutReply: nullArray,
@@ -221,8 +220,29 @@ function readHandler(forGroup: boolean): Handler {
   const queueOf = (args: readonly Buffer[]): string =>
     consumerGroupQueue(parseReadRequest(args, true).reader?.group ?? '');
   return blockingHandler(
-    forGroup ? { ...waiting, consumedKey: firstKeyOf, queueOf, unblockError } : waiting,
+    forGroup
+      ? { ...waiting, consumedKey: firstKeyOf, queueOf, unblockError }
+      : { ...waiting, readIdOf },
   );
+}
+
+/** XREAD requests that differ only in their timeouts have the same result. */
+function readIdOf(args: readonly Buffer[]): string {
+  const { maxCount, keys, after: ids } = parseReadRequest(args, false);
+  return JSON.stringify([maxCount, keys.map(mapKey), ids.map(mapKey)]);
+}
+
+/** Rewrites `... STREAMS key [key ...] id [id ...]` to read only the streams at these indexes. */
+function selectStreams(
+  args: readonly Buffer[],
+  { keys, after: ids }: ReadRequest,
+  indexes: readonly number[],
+): readonly Buffer[] {
+  return [
+    ...args.slice(0, args.length - 2 * keys.length),
+    ...indexes.map((at) => argument(keys, at)),
+    ...indexes.map((at) => argument(ids, at)),
+  ];
 }
 
 /**
@@ -303,7 +323,10 @@ async function withLastIds(
  */
 async function lastIdOf(call: CommandContext, key: Buffer): Promise<Buffer> {
   const request = ['XREVRANGE', key, '+', '-', 'COUNT', '1'].map((word) => Buffer.from(word));
-  const [last] = (await xrevrange(call, request)) as readonly (readonly [string, Reply])[];
+  const read = (): MaybePromise<Reply> => xrevrange(call, request);
+  const { isMultiNode } = call.deps.cluster;
+  const entries = await (isMultiNode ? shareRead(call, `last ${mapKey(key)}`, read) : read());
+  const [last] = entries as readonly (readonly [string, Reply])[];
   return Buffer.from(last === undefined ? '0-0' : last[0]);
 }
 

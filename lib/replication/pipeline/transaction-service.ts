@@ -1,26 +1,18 @@
-/** Serves other members: grants key leases, registers their blocked clients and settles their pops. */
+/** Serves other members: grants key leases and settles their pops. */
 
 import { ByteReader } from '../../base/byte-reader.ts';
-import { emptyBytes, ownedCopy } from '../../base/bytes.ts';
+import { emptyBytes } from '../../base/bytes.ts';
 import { NotCoordinator } from '../../base/errors.ts';
-import { andThen, noop } from '../../base/maybe-promise.ts';
+import { andThen } from '../../base/maybe-promise.ts';
 import type { InFlight } from '../../cluster/leadership/in-flight.ts';
 import type { PeerId } from '../../cluster/transport/transport.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { LeadershipView, PeerCallDeps } from '../coordinator/common/deps.ts';
 import type { PeerRequestCategory } from '../coordinator/peer-service.ts';
-import type { KeyWaits } from '../transactions/key-waits.ts';
 import { transactionKinds } from '../transactions/peer-kinds.ts';
 import { decodePopAcks, readPop } from '../transactions/pop-messages.ts';
 import type { UnackedPops } from '../transactions/unacked-pops.ts';
-import {
-  decodeWaitJoin,
-  decodeWaitLeave,
-  decodeWakeup,
-  encodeWakeup,
-} from '../transactions/wait-messages.ts';
-import type { WaitQueues } from '../transactions/wait-queues.ts';
 import { decodeLeaseId, decodeLeaseRequest, encodeLeaseResponse } from './lease-messages.ts';
 import type { LeaseGrantor } from './leases.ts';
 
@@ -30,17 +22,8 @@ interface TransactionServiceDeps extends PeerCallDeps {
   readonly inFlight: InFlight;
 }
 
-/** Number of times a lost wakeup message is resent, for example after a broken link. */
-const wakeRetries = 3;
-const wakeRetryMs = 100;
-
 export interface SharedTransactionState {
   readonly grantor: LeaseGrantor;
-  /**
-   * This node's blocked clients, and the clients of any node that are blocked on this node's keys.
-   */
-  readonly waits: KeyWaits;
-  readonly waitQueues: WaitQueues;
   readonly unackedPops: UnackedPops;
   /** Throws a RedisError if this node does not currently accept such requests from that peer. */
   checkAllowed(from: PeerId, service: PeerRequestCategory): void;
@@ -80,7 +63,6 @@ export class TransactionService {
       this.#grantor.renew(from, decodeLeaseId(body));
       return emptyBytes;
     });
-    this.#callClients();
     this.#handlePops();
   }
 
@@ -130,38 +112,5 @@ export class TransactionService {
 
   peerDown(member: PeerId): void {
     this.#grantor.peerDown(member);
-    this.#resources.waitQueues.removeClients(`${member}:`);
-  }
-
-  /** Registers the handlers for clients that are blocked on another member's keys. */
-  #callClients(): void {
-    const { transport, system, settings } = this.#deps;
-    const { waits, waitQueues, checkAllowed } = this.#resources;
-    transport.handle(transactionKinds.join, ({ from, body }) => {
-      checkAllowed(from, 'read');
-      const { number, queue, ageMs, recordKey } = decodeWaitJoin(ownedCopy(body));
-      const wake = (timesLeft = wakeRetries): void => {
-        const message = encodeWakeup(number, recordKey);
-        transport
-          .call(from, transactionKinds.wake, message, settings().timeoutMs)
-          .listen(noop, () => {
-            if (timesLeft === 0) waitQueues.leave(recordKey.id, `${from}:${number}`, false);
-            else system.timers.after(wakeRetryMs, () => wake(timesLeft - 1));
-          });
-      };
-      const sinceMs = system.clock.monotonicMs() - ageMs;
-      waitQueues.join(recordKey.id, { id: `${from}:${number}`, sinceMs, queue, wake });
-      return emptyBytes;
-    });
-    transport.handle(transactionKinds.wake, ({ from, body }) => {
-      const { number, recordKey } = decodeWakeup(ownedCopy(body));
-      waits.wake(number, from, recordKey);
-      return emptyBytes;
-    });
-    transport.handle(transactionKinds.leave, ({ from, body }) => {
-      const { number, hasPopped, recordKey } = decodeWaitLeave(ownedCopy(body));
-      waitQueues.leave(recordKey.id, `${from}:${number}`, hasPopped);
-      return emptyBytes;
-    });
   }
 }

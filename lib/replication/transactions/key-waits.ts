@@ -1,17 +1,28 @@
 /**
- * Tracks this node's blocked clients (BLPOP, XREAD BLOCK, ...). Each client registers with the
- * coordinator of each of its keys. It registers again when the coordinator changes or may have lost
- * the registration.
+ * Tracks this node's blocked clients (BLPOP, XREAD BLOCK, ...). Clients that wait for the same data
+ * share a `KeyWatch`, which has one standing registration with the key's coordinator
+ * (wait-queues.ts). The watch outlives its clients for a few seconds, so a worker that repeats its
+ * command causes no messages. It registers again when the coordinator changes or may have lost the
+ * registration.
  */
-import { noop } from '../../base/maybe-promise.ts';
+import { emptyBytes, mapKey } from '../../base/bytes.ts';
+import { andThen, type MaybePromise, noop } from '../../base/maybe-promise.ts';
 import type { Timer } from '../../base/runtime/interfaces.ts';
+import type { PeerId } from '../../cluster/transport/transport.ts';
 import type { KeyLocator } from '../../storage/records/record-key.ts';
 import { copyRecordKey, type RecordKey } from '../../storage/records/record-key.ts';
 import type { LeadershipView, PeerCallDeps, TermsView } from '../coordinator/common/deps.ts';
 import { ownerRoutes } from '../coordinator/common/routes.ts';
+import { BlockedClient, EventCounter, KeyWatch } from './key-watch.ts';
 import { transactionKinds } from './peer-kinds.ts';
+import { ReadCoalescer } from './read-coalescer.ts';
 import { RetryPacer } from './retry-pacer.ts';
-import { encodeWaitJoin, encodeWaitLeave } from './wait-messages.ts';
+import {
+  encodeWaitJoin,
+  encodeWaitLeave,
+  encodeWakeupReply,
+  type Wakeup,
+} from './wait-messages.ts';
 import type { WaitQueues } from './wait-queues.ts';
 
 /** Interval between checks for a change of coordinator. */
@@ -24,257 +35,373 @@ const renewMsPerKey = 5;
  * Renewals are spread over the interval. Each check handles its proportional share plus this many.
  */
 const spareRenewals = 20;
+/** A coordinator removes a registration after this many renewal intervals. */
+const lifetimeIntervals = 3;
 /** Delay before retrying a failed attempt. */
 const retryDelayMs = 200;
+/** A client confirms its keys after this long, which bounds the delay from a missed change. */
+export const confirmAfterMs = 2000;
+/** How long a watch outlives its last client. */
+export const lingerMs = 5000;
+/** Maximum number of watches without clients. Beyond that, a watch ends with its last client. */
+export const maxIdleWatches = 4096;
 const noOwner = -1;
 
-export interface KeyWaitHandle {
-  /** Continues waiting, at the same queue position, after an attempt that found nothing. */
-  resume(wasWoken: boolean): void;
-  /**
-   * Leaves the queues after a failed attempt, so that other clients are woken until `resume` is
-   * called.
-   */
-  suspend(): void;
-  /** Schedules `again` to run when a failed attempt may be retried. */
-  retry(again: () => void): Timer;
-  /**
-   * Stops waiting. `poppedKey` is the key from which the client popped the element that it was
-   * woken for.
-   */
-  end(poppedKey?: Buffer): void;
-}
-
-/**
- * Wakes a client to retry its command. The wakeup may be spurious. `at` is the index of the key
- * that has an element for it.
- */
-type WakeCallback = (at?: number) => void;
-
-interface Registration {
-  readonly recordKey: RecordKey;
-  readonly key: Buffer;
-  owner: number;
-  /** True if the registration message may have been lost. */
-  isUnsure: boolean;
-}
-
-interface Waiter {
-  readonly number: number;
-  readonly keys: readonly Registration[];
-  /** Identifies the wait queue within each key; see `WaitTicket`. */
+export interface WaitRequest {
+  readonly db: number;
+  readonly keys: readonly Buffer[];
+  /** See `WaitRegistration`. */
   readonly queue: string | undefined;
-  readonly sinceMs: number;
+  /** Identifies the database and quorum settings. Clients share reads only within a scope. */
+  readonly scope: string;
+  /** For streams, the ID after which each key is read. */
+  readonly positions: readonly Buffer[] | undefined;
+}
+
+export interface KeyWaitHandle {
+  readonly client: BlockedClient;
+  /** True once the client has relied on presumptions for `confirmAfterMs`. */
+  isConfirmationDue: boolean;
+  /** Returns the same text for all clients to which a read of that key is equivalent. */
+  watchId(index: number): string;
+  /** Registers the keys if necessary, and resolves when the client may have keys to read. */
+  sleep(): PromiseLike<void>;
+  end(): void;
+}
+
+/** A watch with the state of its registration. */
+interface Subscription extends PacedTask {
+  readonly id: string;
+  readonly watch: KeyWatch;
+  readonly recordKey: RecordKey;
+  readonly queue: string | undefined;
+  /** Identifies the registration with `owner`. */
+  number: number;
+  owner: number;
+  /** `unsure` means that the join message may have been lost. */
+  state: 'absent' | 'joining' | 'joined' | 'unsure';
+  /** Number of join messages so far. Only the reply to the latest one counts. */
+  joins: number;
   joinedAtMs: number;
-  isAside: boolean;
-  /** True if the registrations for all keys are due for renewal. */
-  isOld: boolean;
-  /** Set while a retry after a failure is due. */
-  again: (() => void) | undefined;
-  readonly onWake: WakeCallback;
+  renewAtMs: number;
+}
+
+interface PacedTask {
+  readonly keys: readonly unknown[];
+  /** Starts the task, or returns false if it is no longer needed. */
+  run(): boolean;
 }
 
 interface KeyWaitDeps extends PeerCallDeps {
   readonly locator: KeyLocator;
-  readonly leadership: LeadershipView;
-  readonly terms: TermsView;
+  readonly leadership: Pick<LeadershipView, 'stalledSince'>;
+  readonly terms: Pick<TermsView, 'hasChangedWithin'>;
 }
 
 export class KeyWaits {
+  readonly reads = new ReadCoalescer();
   readonly #deps: KeyWaitDeps;
-  readonly #room: WaitQueues;
-  readonly #waiters = new Map<number, Waiter>();
-  readonly #tries: RetryPacer<Waiter>;
-  #numbers = 0;
-  #keysCount = 0;
+  readonly #queues: WaitQueues;
+  readonly #events = new EventCounter();
+  readonly #byId = new Map<string, Subscription>();
+  readonly #byNumber = new Map<number, Subscription>();
+  /** The subscriptions without clients, and when the last one left. */
+  readonly #idle = new Map<Subscription, number>();
+  /** Clients that started without reading their keys, oldest first. */
+  readonly #presuming = new Set<KeyWaitHandle>();
+  readonly #pacer: RetryPacer<PacedTask>;
   #timer: Timer | undefined;
+  #isStopped = false;
 
-  constructor(deps: KeyWaitDeps, room: WaitQueues) {
+  constructor(deps: KeyWaitDeps, queues: WaitQueues) {
     this.#deps = deps;
-    this.#room = room;
-    this.#tries = new RetryPacer(deps.system, (waiter) => this.#try(waiter));
+    this.#queues = queues;
+    this.#pacer = new RetryPacer(deps.system, (task) => task.run());
   }
 
+  /** Number of watched keys. */
   get count(): number {
-    return this.#waiters.size;
+    return this.#byId.size;
   }
 
-  /**
-   * Registers a blocked client. The caller must try its command once more afterwards, because an
-   * element may have arrived before the registration. For `queue`, see `WaitTicket`.
-   */
-  begin(
-    db: number,
-    keys: readonly Buffer[],
-    queue: string | undefined,
-    onWake: WakeCallback,
-  ): KeyWaitHandle {
-    const { locator, system } = this.#deps;
-    const nowMs = system.clock.monotonicMs();
-    this.#numbers += 1;
-    const waiter: Waiter = {
-      number: this.#numbers,
-      keys: keys.map((key) => {
-        const recordKey = copyRecordKey(locator.locate(db, key));
-        return { recordKey, key, owner: noOwner, isUnsure: false };
-      }),
+  /** True if the request need not read all its keys before it blocks. */
+  presumesAnyEmpty(request: WaitRequest): boolean {
+    if (this.#byId.size === 0) return false;
+    const idOf = watchIdsOf(request);
+    return request.keys.some((_, at) => this.#byId.get(idOf(at))?.watch.isPresumedEmpty());
+  }
+
+  /** Adds a client. `hasTried` is true if its command has already found all keys empty. */
+  begin(request: WaitRequest, hasTried: boolean): KeyWaitHandle {
+    const { clock, timers } = this.#deps.system;
+    const idOf = watchIdsOf(request);
+    const subscriptions = request.keys.map((_, at) => this.#subscribe(idOf(at), request, at));
+    const watches = subscriptions.map(({ watch }) => watch);
+    const client = new BlockedClient(this.#events, watches, clock.monotonicMs(), hasTried);
+    let retryTimer: Timer | undefined;
+    const retry: PacedTask = {
+      keys: request.keys,
+      run: () => {
+        retryTimer = undefined;
+        client.retryFailedKeys();
+        return true;
+      },
+    };
+    const handle: KeyWaitHandle = {
+      client,
+      isConfirmationDue: false,
+      watchId: (index) => (subscriptions[index] as Subscription).id,
+      sleep: () => {
+        this.#finishPaced(retry, subscriptions);
+        if (client.hasFailedKeys())
+          retryTimer ??= timers.after(retryDelayMs, () => this.#pacer.add(retry));
+        const wakeup = client.sleep();
+        for (const one of subscriptions) if (one.state === 'absent') this.#join(one);
+        return wakeup;
+      },
+      end: () => {
+        retryTimer?.cancel();
+        this.#pacer.remove(retry);
+        this.#presuming.delete(handle);
+        this.#finishPaced(retry, subscriptions);
+        client.leave();
+        for (const one of subscriptions) this.#releaseIfIdle(one);
+      },
+    };
+    if (!hasTried) this.#presuming.add(handle);
+    this.#timer ??= timers.every(tickMs, () => this.#tick());
+    return handle;
+  }
+
+  /** Handles a message from a key's coordinator, and returns the reply. */
+  handleWakeup(from: PeerId, { number, recordKey, step }: Wakeup): MaybePromise<Buffer> {
+    const subscription = this.#byNumber.get(number);
+    // Numbers repeat after a restart.
+    if (subscription?.recordKey.id !== recordKey.id) {
+      if (step.kind !== 'end') this.#sendLeave(from, number, recordKey);
+      return emptyBytes;
+    }
+    const { watch } = subscription;
+    if (step.kind === 'offer') {
+      const nowMs = this.#deps.system.clock.monotonicMs();
+      return encodeWakeupReply(watch.offer(step.count).map((sinceMs) => nowMs - sinceMs));
+    }
+    if (step.kind === 'wake')
+      return andThen(watch.wake(step.count), (unused) => encodeWakeupReply([unused]));
+    // After a process pause, thousands of registrations may have ended. `#tick` paces their renewal.
+    if (this.#deps.leadership.stalledSince(subscription.joinedAtMs)) return emptyBytes;
+    if (step.kind === 'end') this.#onEnded(subscription, step.count, step.changedAtMs);
+    else {
+      // Version 0.2.0 keeps the registration, but sends no further wakeup until it is renewed.
+      this.#leave(subscription);
+      this.#onEnded(subscription, 0, Number.NEGATIVE_INFINITY);
+    }
+    return emptyBytes;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    for (const subscription of this.#idle.keys()) this.#drop(subscription);
+  }
+
+  #subscribe(id: string, request: WaitRequest, at: number): Subscription {
+    const known = this.#byId.get(id);
+    if (known !== undefined) {
+      if (known.watch.interests.size === 0) this.#idle.delete(known);
+      return known;
+    }
+    const { db, keys, queue } = request;
+    const recordKey = copyRecordKey(this.#deps.locator.locate(db, keys[at] as Buffer));
+    const subscription: Subscription = {
+      id,
+      watch: new KeyWatch(this.#events, queue !== undefined),
+      recordKey,
       queue,
-      sinceMs: nowMs,
-      joinedAtMs: nowMs,
-      isAside: false,
-      isOld: false,
-      again: undefined,
-      onWake,
-    };
-    this.#waiters.set(waiter.number, waiter);
-    this.#keysCount += keys.length;
-    this.#timer ??= system.timers.every(tickMs, () => this.#tick());
-    for (const joined of waiter.keys) this.#join(waiter, joined);
-    return {
-      resume: (wasWoken) => this.#resume(waiter, wasWoken),
-      suspend: () => {
-        waiter.isAside = true;
-        for (const { recordKey, owner } of waiter.keys)
-          this.#leave(waiter, recordKey, owner, false);
-      },
-      retry: (again) => this.#retry(waiter, again),
-      end: (poppedKey) => this.#end(waiter, poppedKey),
-    };
-  }
-
-  /** Handles a wakeup that a key's coordinator sent for a local client. */
-  wake(number: number, from: string, recordKey: RecordKey): void {
-    const waiter = this.#waiters.get(number);
-    if (waiter !== undefined) wakeFor(waiter, recordKey);
-    else this.#send(from, transactionKinds.leave, encodeWaitLeave(number, recordKey, false));
-  }
-
-  #resume(waiter: Waiter, wasWoken: boolean): void {
-    this.#tries.finish(waiter);
-    const { isAside } = waiter;
-    waiter.isAside = false;
-    if (wasWoken || isAside) for (const joined of waiter.keys) this.#join(waiter, joined);
-    // An element may have arrived while the client was out of the queues.
-    if (isAside) waiter.onWake();
-  }
-
-  #retry(waiter: Waiter, again: () => void): Timer {
-    this.#tries.finish(waiter);
-    const timer = this.#deps.system.timers.after(retryDelayMs, () => {
-      waiter.again = again;
-      this.#tries.add(waiter);
-    });
-    return {
-      cancel: () => {
-        timer.cancel();
-        waiter.again = undefined;
+      number: 0,
+      owner: noOwner,
+      state: 'absent',
+      joins: 0,
+      joinedAtMs: 0,
+      renewAtMs: 0,
+      keys: [recordKey],
+      run: () => {
+        if (subscription.state === 'absent') return false;
+        this.#join(subscription);
+        return true;
       },
     };
+    this.#byId.set(id, subscription);
+    return subscription;
   }
 
-  #join(waiter: Waiter, joined: Registration): void {
-    const { ring, system } = this.#deps;
-    const { recordKey, owner } = joined;
-    joined.owner = this.#ownerOf(recordKey);
-    joined.isUnsure = false;
-    if (owner !== joined.owner && owner !== noOwner) this.#leave(waiter, recordKey, owner, false);
-    waiter.joinedAtMs = system.clock.monotonicMs();
-    const { number, queue, sinceMs } = waiter;
-    if (joined.owner === ring.self) {
-      const wake = (): void => wakeFor(waiter, recordKey);
-      this.#room.join(recordKey.id, { id: `:${number}`, sinceMs, queue, wake });
+  #finishPaced(retry: PacedTask, subscriptions: readonly Subscription[]): void {
+    if (!this.#pacer.hasRetriesInFlight) return;
+    this.#pacer.finish(retry);
+    for (const one of subscriptions) if (one.state !== 'joining') this.#pacer.finish(one);
+  }
+
+  #releaseIfIdle(subscription: Subscription): void {
+    const { watch } = subscription;
+    if (watch.interests.size > 0) return;
+    if (watch.isPresumedEmpty() && this.#idle.size < maxIdleWatches && !this.#isStopped)
+      this.#idle.set(subscription, this.#deps.system.clock.monotonicMs());
+    else this.#drop(subscription);
+  }
+
+  #drop(subscription: Subscription): void {
+    this.#leave(subscription);
+    this.#byId.delete(subscription.id);
+    this.#idle.delete(subscription);
+    this.#pacer.remove(subscription);
+    if (this.#byId.size > 0) return;
+    this.#timer?.cancel();
+    this.#timer = undefined;
+  }
+
+  #join(subscription: Subscription): void {
+    const { ring, settings, system, transport } = this.#deps;
+    const { recordKey, queue, watch } = subscription;
+    const owner = this.#ownerOf(recordKey);
+    if (owner !== subscription.owner) {
+      this.#leave(subscription);
+      subscription.owner = owner;
+      subscription.number = this.#events.next();
+      this.#byNumber.set(subscription.number, subscription);
+    }
+    const { number } = subscription;
+    const clockMs = system.clock.monotonicMs();
+    const intervalMs = this.#renewalIntervalMs();
+    subscription.state = 'joining';
+    subscription.joinedAtMs = clockMs;
+    subscription.renewAtMs = clockMs + intervalMs;
+    subscription.joins += 1;
+    const { joins } = subscription;
+    const finish = (isJoined: boolean): void => {
+      if (subscription.joins !== joins || subscription.state !== 'joining') return;
+      subscription.state = isJoined ? 'joined' : 'unsure';
+      watch.setRegistered(isJoined);
+    };
+    if (owner === ring.self) {
+      this.#joinLocally(subscription);
+      finish(true);
       return;
     }
-    const ageMs = waiter.joinedAtMs - sinceMs;
-    const body = encodeWaitJoin({ number, recordKey, queue, ageMs });
-    this.#send(ring.idOf(joined.owner), transactionKinds.join, body, () => {
-      joined.isUnsure = true;
+    // Version 0.2.0 recognizes the queues of consumer groups by their prefix.
+    const privateQueue = `${queue ?? ''} ${ring.idOf(ring.self)}:${number}`;
+    const lifetimeMs = lifetimeIntervals * intervalMs;
+    const body = encodeWaitJoin({
+      kind: 'standing',
+      number,
+      recordKey,
+      queue,
+      privateQueue,
+      clockMs,
+      lifetimeMs,
+    });
+    transport.call(ring.idOf(owner), transactionKinds.join, body, settings().timeoutMs).listen(
+      () => finish(true),
+      () => finish(false),
+    );
+  }
+
+  #joinLocally(subscription: Subscription): void {
+    const { number, queue, recordKey, watch } = subscription;
+    this.#queues.join(recordKey.id, {
+      id: `:${number}`,
+      queue,
+      expiresAtMs: Number.POSITIVE_INFINITY,
+      offer: (count) => watch.offer(count),
+      wake: (count) => watch.wake(count),
+      end: (count, atMs) => {
+        if (subscription.number !== number || subscription.state === 'absent') return;
+        // The registration may have been renewed since it ended.
+        this.#leave(subscription);
+        this.#onEnded(subscription, count, atMs);
+      },
     });
   }
 
-  #end(waiter: Waiter, poppedKey: Buffer | undefined): void {
-    this.#waiters.delete(waiter.number);
-    this.#keysCount -= waiter.keys.length;
-    this.#tries.remove(waiter);
-    if (this.#waiters.size === 0) {
-      this.#timer?.cancel();
-      this.#timer = undefined;
-    }
-    for (const { recordKey, key, owner } of waiter.keys) {
-      this.#leave(waiter, recordKey, owner, poppedKey?.equals(key) === true);
-    }
+  /** The watch registers again when one of its clients has found nothing and sleeps. */
+  #onEnded(subscription: Subscription, count: number, changedAtMs: number): void {
+    this.#forgetRegistration(subscription);
+    subscription.watch.end(count, changedAtMs);
+    this.#releaseIfIdle(subscription);
   }
 
-  #leave({ number }: Waiter, recordKey: RecordKey, owner: number, hasTaken: boolean): void {
+  #leave(subscription: Subscription): void {
     const { ring } = this.#deps;
-    if (owner === ring.self) this.#room.leave(recordKey.id, `:${number}`, hasTaken);
-    else
-      this.#send(
-        ring.idOf(owner),
-        transactionKinds.leave,
-        encodeWaitLeave(number, recordKey, hasTaken),
-      );
+    const { number, owner, recordKey } = subscription;
+    if (owner === ring.self) this.#queues.leave(recordKey.id, `:${number}`);
+    else if (owner !== noOwner) this.#sendLeave(ring.idOf(owner), number, recordKey);
+    this.#forgetRegistration(subscription);
   }
 
-  /** Schedules re-registration for clients that their coordinators may not know about. */
+  #forgetRegistration(subscription: Subscription): void {
+    this.#byNumber.delete(subscription.number);
+    subscription.owner = noOwner;
+    subscription.state = 'absent';
+  }
+
+  /** If the message is lost, the registration expires. */
+  #sendLeave(peer: PeerId, number: number, recordKey: RecordKey): void {
+    const { transport, settings } = this.#deps;
+    const body = encodeWaitLeave(number, recordKey);
+    transport.call(peer, transactionKinds.leave, body, settings().timeoutMs).listen(noop, noop);
+  }
+
   #tick(): void {
     const nowMs = this.#deps.system.clock.monotonicMs();
-    const periodMs = Math.max(renewMs, this.#keysCount * renewMsPerKey);
-    let renewalsLeft = (this.#waiters.size * tickMs) / periodMs + spareRenewals;
-    for (const waiter of this.#waiters.values()) {
-      if (waiter.isAside || this.#tries.isDue(waiter)) continue;
-      waiter.isOld = renewalsLeft > 0 && nowMs - waiter.joinedAtMs > periodMs;
-      if (waiter.isOld) renewalsLeft -= 1;
-      if (this.#toJoin(waiter, nowMs).length > 0) this.#tries.add(waiter);
+    for (const [subscription, sinceMs] of this.#idle) {
+      if (nowMs - sinceMs < lingerMs) break;
+      this.#drop(subscription);
+    }
+    this.#renewRegistrations(nowMs);
+    for (const handle of this.#presuming) {
+      const { client } = handle;
+      if (nowMs - client.sinceMs < confirmAfterMs) break;
+      this.#presuming.delete(handle);
+      handle.isConfirmationDue = true;
+      if (client.unreadKeys().length > 0) client.wake();
+    }
+  }
+
+  /** Schedules the registrations that are old, or that their coordinators may not know about. */
+  #renewRegistrations(nowMs: number): void {
+    let renewalsLeft = (this.#byId.size * tickMs) / this.#renewalIntervalMs() + spareRenewals;
+    for (const subscription of this.#byId.values()) {
+      if (subscription.state === 'absent' || this.#pacer.isDue(subscription)) continue;
+      const isOld = renewalsLeft > 0 && nowMs > subscription.renewAtMs;
+      if (isOld) renewalsLeft -= 1;
+      else if (!this.#mayBeUnknown(subscription, nowMs)) continue;
+      if (this.#idle.has(subscription)) this.#drop(subscription);
+      else this.#pacer.add(subscription);
     }
   }
 
   /**
-   * Runs a waiter's scheduled re-registration or retry. Returns false if neither is needed any
-   * more.
+   * True if the coordinator may have lost the registration, as it does when it restarts, or if this
+   * node may have missed its end.
    */
-  #try(waiter: Waiter): boolean {
-    const { again } = waiter;
-    const keys = waiter.isAside ? [] : this.#toJoin(waiter, this.#deps.system.clock.monotonicMs());
-    waiter.isOld = false;
-    for (const joined of keys) this.#join(waiter, joined);
-    if (keys.length > 0) waiter.onWake();
-    again?.();
-    return keys.length > 0 || again !== undefined;
-  }
-
-  #toJoin(waiter: Waiter, nowMs: number): readonly Registration[] {
-    const { keys, isOld } = waiter;
-    return isOld ? keys : keys.filter((joined) => this.#mayBeUnknown(joined, waiter, nowMs));
-  }
-
-  /**
-   * True if the coordinator may have lost the registration. It loses all registrations when it
-   * restarts, and drops this node's when it marks this node down.
-   */
-  #mayBeUnknown(
-    { recordKey, owner, isUnsure }: Registration,
-    { joinedAtMs }: Waiter,
-    nowMs: number,
-  ): boolean {
+  #mayBeUnknown({ recordKey, owner, state, joinedAtMs }: Subscription, nowMs: number): boolean {
     const { leadership, terms } = this.#deps;
-    if (isUnsure || this.#ownerOf(recordKey) !== owner) return true;
+    if (state === 'unsure' || this.#ownerOf(recordKey) !== owner) return true;
     return terms.hasChangedWithin(owner, nowMs - joinedAtMs) || leadership.stalledSince(joinedAtMs);
+  }
+
+  #renewalIntervalMs(): number {
+    return Math.max(renewMs, this.#byId.size * renewMsPerKey);
   }
 
   #ownerOf(recordKey: RecordKey): number {
     const { ring } = this.#deps;
     return ownerRoutes(this.#deps, recordKey)[0] ?? ring.self;
   }
-
-  /** Sends a best-effort message. The periodic `#tick` recovers from lost messages. */
-  #send(peer: string, kind: number, body: Buffer, onLost: () => void = noop): void {
-    const { transport, settings } = this.#deps;
-    transport.call(peer, kind, body, settings().timeoutMs).listen(noop, onLost);
-  }
 }
 
-function wakeFor({ keys, onWake }: Waiter, { id }: RecordKey): void {
-  const at = keys.findIndex(({ recordKey }) => recordKey.id === id);
-  onWake(at < 0 ? undefined : at);
+/** Returns a function that maps a key's index to the id of its watch. */
+function watchIdsOf({ keys, positions, queue, scope }: WaitRequest): (at: number) => string {
+  const prefix = JSON.stringify([scope, queue]);
+  const keyAt = (at: number): string => mapKey(keys[at] as Buffer);
+  if (positions === undefined) return (at) => prefix + keyAt(at);
+  return (at) => prefix + JSON.stringify(mapKey(positions[at] as Buffer)) + keyAt(at);
 }

@@ -15,11 +15,11 @@ export const transactionKinds = {
   flushScripts: 55,
   /** Tells the receiver to reload the function libraries that have changed. */
   functions: 56,
-  /** Registers a client that is blocked on a key. */
+  /** Registers the sender's interest in a key that its clients are blocked on. */
   join: 57,
-  /** Wakes a blocked client because an element may be available. */
+  /** Asks for the receiver's blocked clients, wakes them, or ends their registration. */
   wake: 58,
-  /** Unregisters a blocked client. */
+  /** Removes a registration. */
   leave: 59,
   /** Reports that the given pops were delivered to their clients or requeued. */
   ackPops: 71,

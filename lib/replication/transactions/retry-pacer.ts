@@ -32,6 +32,10 @@ export class RetryPacer<T extends RetryingClient> {
     this.#begin = begin;
   }
 
+  get hasRetriesInFlight(): boolean {
+    return this.#inFlight.size > 0;
+  }
+
   isDue(client: T): boolean {
     return this.#due.has(client);
   }

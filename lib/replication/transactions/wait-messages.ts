@@ -1,69 +1,145 @@
 /**
- * Wire format of the messages about blocked clients. `number` identifies the wait on the client's
- * node.
+ * Wire format of the messages about blocked clients. `number` identifies a registration on the
+ * clients' node.
  *
  *   join    number varint | milliseconds waited so far, varint | key | queue name, if any
  *   wake    number varint | key
  *   leave   number varint | u8 1 if the client popped an element of the key | key
  *
+ * These forms register a single client, as version 0.2.0 does. A standing registration, which covers
+ * all clients of a node, extends them:
+ *
+ *   join    number varint | 0 | key | private queue name | u8 version 1 | sender's clock, varint
+ *           | lifetime in milliseconds, varint | queue name, if any
+ *   wake    number varint | key | u8 1 (offer) | count varint
+ *             reply: the milliseconds that each offered client has waited, as varints
+ *           number varint | key | u8 2 (wake) | count varint
+ *             reply: the number of unused wakeups, varint
+ *           number varint | key | u8 3 (end) | count varint | receiver's clock at the change, varint
+ *
+ * Version 0.2.0 ignores everything after the private queue name. Because no other registration uses
+ * that name, it answers the next change to the key with a plain `wake`.
+ *
  * The key is a storage key. Keys and queue names are length-prefixed.
  */
-import { ByteReader } from '../../base/byte-reader.ts';
+import { ByteReader, CodecError } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { type RecordKey, readRecordKey } from '../../storage/records/record-key.ts';
 
 const initialBufferBytes = 64;
+const standingVersion = 1;
 
-export interface WaitRegistration {
+interface Addressed {
   readonly number: number;
-  /** The name of the wait queue; see `WaitTicket`. */
-  readonly queue: string | undefined;
-  readonly ageMs: number;
   readonly recordKey: RecordKey;
 }
 
-export function encodeWaitJoin({ number, queue, ageMs, recordKey }: WaitRegistration): Buffer {
-  const writer = new ByteWriter(initialBufferBytes).varint(number).varint(Math.floor(ageMs));
-  writer.lengthPrefixed(recordKey.storageKey);
+export interface SingleClientJoin extends Addressed {
+  readonly kind: 'single';
+  /** The name of the wait queue; see `WaitRegistration`. */
+  readonly queue: string | undefined;
+  readonly ageMs: number;
+}
+
+export interface StandingJoin extends Addressed {
+  readonly kind: 'standing';
+  readonly queue: string | undefined;
+  /** The queue that a coordinator on version 0.2.0 uses. */
+  readonly privateQueue: string;
+  /** The sender's monotonic clock. */
+  readonly clockMs: number;
+  readonly lifetimeMs: number;
+}
+
+export function encodeWaitJoin(join: StandingJoin): Buffer {
+  const { number, recordKey, queue, privateQueue, clockMs, lifetimeMs } = join;
+  const writer = new ByteWriter(initialBufferBytes).varint(number).varint(0);
+  writer.lengthPrefixed(recordKey.storageKey).lengthPrefixed(fromMapKey(privateQueue));
+  writer.byte(standingVersion).varint(Math.floor(clockMs)).varint(Math.floor(lifetimeMs));
   return (queue === undefined ? writer : writer.lengthPrefixed(fromMapKey(queue))).finish();
 }
 
-export function decodeWaitJoin(body: Buffer): WaitRegistration {
+export function decodeWaitJoin(body: Buffer): SingleClientJoin | StandingJoin {
   const reader = new ByteReader('a blocked client registration', body);
+  const readName = (): string | undefined =>
+    reader.isAtEnd ? undefined : mapKey(reader.bytes(reader.varint()));
   const number = reader.varint();
   const ageMs = reader.varint();
   const recordKey = readRecordKey(reader);
-  const queue = reader.isAtEnd ? undefined : mapKey(reader.bytes(reader.varint()));
-  return { number, queue, ageMs, recordKey };
+  const name = readName();
+  if (name === undefined || reader.isAtEnd)
+    return { kind: 'single', number, recordKey, queue: name, ageMs };
+  const version = reader.byte();
+  if (version !== standingVersion)
+    throw new CodecError(`a blocked client registration has the unknown version ${version}`);
+  const clockMs = reader.varint();
+  const lifetimeMs = reader.varint();
+  const queue = readName();
+  reader.expectEnd();
+  return { kind: 'standing', number, recordKey, queue, privateQueue: name, clockMs, lifetimeMs };
 }
 
-export function encodeWakeup(number: number, { storageKey }: RecordKey): Buffer {
-  return new ByteWriter(initialBufferBytes).varint(number).lengthPrefixed(storageKey).finish();
+/** The steps correspond to the methods of `WaitRegistration`. */
+export type WakeupStep =
+  | { readonly kind: 'plain' }
+  | { readonly kind: 'offer' | 'wake'; readonly count: number }
+  | { readonly kind: 'end'; readonly count: number; readonly changedAtMs: number };
+
+export interface Wakeup extends Addressed {
+  readonly step: WakeupStep;
 }
 
-export function decodeWakeup(body: Buffer): {
-  readonly number: number;
-  readonly recordKey: RecordKey;
-} {
+const stepCodes = { offer: 1, wake: 2, end: 3 } as const;
+
+export function encodeWakeup({ number, recordKey, step }: Wakeup): Buffer {
+  const writer = new ByteWriter(initialBufferBytes).varint(number);
+  writer.lengthPrefixed(recordKey.storageKey);
+  if (step.kind !== 'plain') writer.byte(stepCodes[step.kind]).varint(step.count);
+  if (step.kind === 'end') writer.varint(Math.max(0, Math.floor(step.changedAtMs)));
+  return writer.finish();
+}
+
+export function decodeWakeup(body: Buffer): Wakeup {
   const reader = new ByteReader('a blocked client wakeup', body);
-  return { number: reader.varint(), recordKey: readRecordKey(reader) };
+  const wakeup = {
+    number: reader.varint(),
+    recordKey: readRecordKey(reader),
+    step: readStep(reader),
+  };
+  reader.expectEnd();
+  return wakeup;
 }
 
-export function encodeWaitLeave(
-  number: number,
-  { storageKey }: RecordKey,
-  hasPopped: boolean,
-): Buffer {
-  const writer = new ByteWriter(initialBufferBytes).varint(number).byte(hasPopped ? 1 : 0);
+function readStep(reader: ByteReader): WakeupStep {
+  if (reader.isAtEnd) return { kind: 'plain' };
+  const code = reader.byte();
+  const count = reader.varint();
+  if (code === stepCodes.offer) return { kind: 'offer', count };
+  if (code === stepCodes.wake) return { kind: 'wake', count };
+  if (code === stepCodes.end) return { kind: 'end', count, changedAtMs: reader.varint() };
+  throw new CodecError(`a blocked client wakeup has the unknown step ${code}`);
+}
+
+export function encodeWakeupReply(numbers: readonly number[]): Buffer {
+  const writer = new ByteWriter(initialBufferBytes);
+  for (const number of numbers) writer.varint(Math.floor(number));
+  return writer.finish();
+}
+
+export function decodeWakeupReply(body: Buffer): readonly number[] {
+  const reader = new ByteReader('the reply to a blocked client wakeup', body);
+  const numbers: number[] = [];
+  while (!reader.isAtEnd) numbers.push(reader.varint());
+  return numbers;
+}
+
+export function encodeWaitLeave(number: number, { storageKey }: RecordKey): Buffer {
+  const writer = new ByteWriter(initialBufferBytes).varint(number).byte(0);
   return writer.lengthPrefixed(storageKey).finish();
 }
 
-export function decodeWaitLeave(body: Buffer): {
-  readonly number: number;
-  readonly hasPopped: boolean;
-  readonly recordKey: RecordKey;
-} {
+export function decodeWaitLeave(body: Buffer): Addressed & { readonly hasPopped: boolean } {
   const reader = new ByteReader('a blocked client cancellation', body);
   const number = reader.varint();
   const hasPopped = reader.byte() === 1;

@@ -1,186 +1,249 @@
 /**
- * The queues of blocked clients, kept on each key's coordinator for the clients of all nodes. A key
- * can have several queues, and each new element wakes the longest-waiting client of each. The
- * client then retries its own command, so nothing is popped for a client that has disconnected. If
- * a woken client leaves or pops from another key, the wakeup passes to the next client.
+ * The wait queues of the keys that this node coordinates. A key has one queue for each kind of
+ * consumer, and each node with blocked clients keeps a standing registration in it (key-waits.ts).
+ *
+ * The coordinator does not know the individual clients. When elements arrive, it asks every
+ * registration to offer its longest-waiting clients, and wakes the oldest one for each element. That
+ * client runs its own command, so nothing is popped for a client that has disconnected. An unused
+ * wakeup starts another round.
+ *
+ * As long as a registration stands, every new element is thus assigned to some client, and the key is
+ * empty for all others. Whenever this cannot be ensured, the registration is ended, and its node
+ * reads the key again (rule: standing registrations).
  */
-export interface WaitTicket {
-  /** Identifies the client's wait across re-registrations. */
+
+import { type MaybePromise, runWithCallbacks } from '../../base/maybe-promise.ts';
+import type { System, Timer } from '../../base/runtime/interfaces.ts';
+import type { ElementKind } from '../../storage/engine/element-keys.ts';
+
+/** A node's interest in one key. Times are on this node's monotonic clock. */
+export interface WaitRegistration {
+  /** A registration replaces an earlier one with the same id. */
   readonly id: string;
-  /** When the client started waiting, on this node's monotonic clock. */
-  readonly sinceMs: number;
-  /**
-   * The queue to join. Omitted for commands that consume nothing (XREAD), which get a private
-   * queue.
-   */
-  readonly queue?: string | undefined;
-  readonly wake: () => void;
+  /** The queue to join. Undefined for commands that consume nothing (XREAD). */
+  readonly queue: string | undefined;
+  readonly expiresAtMs: number;
+  /** Returns when each of up to `count` clients started waiting, earliest first. */
+  offer(count: number): MaybePromise<readonly number[]>;
+  /** Wakes `count` clients. Returns the number of wakeups that they did not use. */
+  wake(count: number): MaybePromise<number>;
+  /** Reports that the registration was removed at `atMs`, and wakes `count` clients. */
+  end(count: number, atMs: number): void;
 }
+
+export const listQueue = 'list';
+export const sortedSetQueue = 'sorted set';
+const groupQueuePrefix = 'group ';
 
 /** Returns the name of the queue shared by a stream consumer group. */
 export function consumerGroupQueue(group: string): string {
-  return `group ${group}`;
+  return groupQueuePrefix + group;
 }
 
-interface Waiter extends WaitTicket {
-  /** A sequence number that breaks ties between equal start times. */
-  readonly number: number;
-  /** The queue's `#shortages` when this client was woken, or undefined if it has not been woken. */
-  wokenAt: number | undefined;
+/** A count that wakes every client. */
+export const allClients: number = 2 ** 31 - 1;
+/** If more elements arrive at once, all clients are woken without regard to their order. */
+export const maxOfferedClients = 1000;
+/** A registration that takes longer to offer its clients is ended, so that it delays no others. */
+export const offerTimeoutMs = 250;
+const expiryCheckMs = 5000;
+
+interface WaitQueue {
+  readonly key: string;
+  readonly name: string | undefined;
+  readonly registrations: Map<string, WaitRegistration>;
+  /** Number of elements that await the next round. */
+  unassigned: number;
+  /** True while a round is scheduled or collecting offers. */
+  isAssigning: boolean;
 }
 
-/** The clients blocked on one key. */
-interface KeyWaiters {
-  readonly byId: Map<string, Waiter>;
-  readonly queues: Map<string, WaitQueue>;
+interface Offer {
+  readonly id: string;
+  readonly sinceMs: number;
 }
 
 export class WaitQueues {
-  readonly #soon: (run: () => void) => void;
-  /** Blocked clients by key id. */
-  readonly #byKey = new Map<string, KeyWaiters>();
-  /** Number of elements added in this tick, by key id. */
-  #ready = new Map<string, number>();
-  #numbers = 0;
+  readonly #system: Pick<System, 'clock' | 'timers'>;
+  /** Queues by key id and name. */
+  readonly #byKey = new Map<string, Map<string | undefined, WaitQueue>>();
+  #expiryTimer: Timer | undefined;
 
-  /** `soon` schedules a callback for the end of the current tick. */
-  constructor(soon: (run: () => void) => void) {
-    this.#soon = soon;
+  constructor(system: Pick<System, 'clock' | 'timers'>) {
+    this.#system = system;
   }
 
   get isEmpty(): boolean {
     return this.#byKey.size === 0;
   }
 
-  /** Registers a client. Called again if the client was woken and found nothing. */
-  join(key: string, ticket: WaitTicket): void {
-    const { id, sinceMs, queue: name, wake } = ticket;
-    const before = this.#byKey.get(key)?.byId.get(id);
-    const isOwed = before !== undefined && this.#queueOf(key, before)?.owes(before) === true;
-    if (before !== undefined) this.#remove(key, before);
-    const waiters: KeyWaiters = this.#byKey.get(key) ?? { byId: new Map(), queues: new Map() };
-    const queue = this.#queueOf(key, ticket) ?? new WaitQueue();
-    const joined = { id, sinceMs, queue: name, wake, number: this.#numbers++, wokenAt: undefined };
-    queue.add(joined);
-    waiters.byId.set(id, joined);
-    waiters.queues.set(queueName(ticket), queue);
-    this.#byKey.set(key, waiters);
-    if (isOwed) this.#soon(() => this.#queueOf(key, ticket)?.wake(1));
+  has(key: string): boolean {
+    return this.#byKey.has(key);
   }
 
-  /**
-   * Unregisters a client. `hasPopped` is true if it was woken and popped an element of this key.
-   */
-  leave(key: string, id: string, hasPopped: boolean): void {
-    const gone = this.#byKey.get(key)?.byId.get(id);
-    if (gone === undefined) return;
-    this.#remove(key, gone);
-    if (gone.wokenAt !== undefined && !hasPopped) this.#queueOf(key, gone)?.wake(1);
+  join(key: string, registration: WaitRegistration): void {
+    const { id, queue: name } = registration;
+    const queues = this.#byKey.get(key) ?? new Map<string | undefined, WaitQueue>();
+    const queue = queues.get(name) ?? createQueue(key, name);
+    queue.registrations.set(id, registration);
+    this.#byKey.set(key, queues.set(name, queue));
+    this.#expiryTimer ??= this.#system.timers.every(expiryCheckMs, () => this.#expire());
   }
 
-  /** Unregisters all clients whose ids start with `prefix`. */
-  removeClients(prefix: string): void {
-    for (const [key, { byId }] of this.#byKey) {
-      const gone = [...byId.values()].filter(({ id }) => id.startsWith(prefix));
-      // Remove woken clients last, so that their wakeups pass to clients that remain.
-      gone.sort((a, b) => Number(a.wokenAt !== undefined) - Number(b.wokenAt !== undefined));
-      for (const { id } of gone) this.leave(key, id, false);
+  leave(key: string, id: string): void {
+    for (const queue of this.#queuesOf(key)) this.#remove(queue, id);
+  }
+
+  /** Signals that an element was added to the key. */
+  signalElement(key: string): void {
+    for (const queue of this.#queuesOf(key)) {
+      if (queue.name === undefined) this.#endAll(queue, allClients);
+      else this.#assignSoon(queue, 1);
     }
   }
 
-  /**
-   * Signals that elements were added to the key, or another change that blocked clients must see.
-   */
-  signalReady(key: string, count = 1): void {
-    if (!this.#byKey.has(key)) return;
-    if (this.#ready.size === 0) this.#soon(() => this.#wakeAll());
-    this.#ready.set(key, (this.#ready.get(key) ?? 0) + count);
+  /** Signals a change that all of the key's blocked clients must see. */
+  signalAll(key: string): void {
+    for (const queue of this.#queuesOf(key)) this.#endAll(queue, allClients);
   }
 
   /**
-   * Handles a flush. Deleting a key unblocks only consumer group readers, so only their keys are
-   * signalled.
+   * Signals that the key now holds a new collection of this kind, or a string. Commands for other
+   * types must fail from now on instead of blocking.
    */
+  signalType(key: string, kind: ElementKind | undefined): void {
+    for (const queue of this.#queuesOf(key)) if (kindOf(queue) !== kind) this.#endAll(queue, 0);
+  }
+
+  /** Handles a flush. Deleting a key unblocks only the readers of consumer groups. */
   flushed(): void {
-    const ofGroups = queueName({ id: '', queue: consumerGroupQueue('') });
-    for (const [key, { queues }] of this.#byKey) {
-      const hasGroup = [...queues.keys()].some((name) => name.startsWith(ofGroups));
-      if (hasGroup) this.signalReady(key, Number.POSITIVE_INFINITY);
+    for (const queue of this.#allQueues())
+      if (queue.name?.startsWith(groupQueuePrefix)) this.#endAll(queue, allClients);
+  }
+
+  stop(): void {
+    for (const queue of this.#allQueues())
+      for (const id of queue.registrations.keys()) this.#remove(queue, id);
+  }
+
+  #assignSoon(queue: WaitQueue, count: number): void {
+    queue.unassigned += count;
+    if (queue.isAssigning || queue.unassigned === 0) return;
+    queue.isAssigning = true;
+    this.#system.timers.soon(() => {
+      const { unassigned } = queue;
+      queue.unassigned = 0;
+      const finish = (): void => {
+        queue.isAssigning = false;
+        this.#assignSoon(queue, 0);
+      };
+      if (unassigned > maxOfferedClients) {
+        this.#endAll(queue, allClients);
+        finish();
+        return;
+      }
+      this.#collectOffers(queue, unassigned, (offers) => {
+        this.#assign(queue, unassigned, offers);
+        finish();
+      });
+    });
+  }
+
+  #collectOffers(queue: WaitQueue, count: number, onDone: (offers: Offer[]) => void): void {
+    const asked = [...queue.registrations.values()];
+    const awaited = new Set(queue.registrations.keys());
+    const offers: Offer[] = [];
+    let timer: Timer | undefined;
+    const settle = (id: string, times: readonly number[] | undefined): void => {
+      if (!awaited.delete(id)) return;
+      if (times === undefined) this.#end(queue, id, 0);
+      else for (const sinceMs of times) offers.push({ id, sinceMs });
+      if (awaited.size > 0) return;
+      timer?.cancel();
+      onDone(offers);
+    };
+    if (asked.length === 0) onDone(offers);
+    for (const registration of asked) {
+      runWithCallbacks(
+        () => registration.offer(count),
+        (times) => settle(registration.id, times),
+        () => settle(registration.id, undefined),
+      );
+    }
+    if (awaited.size === 0) return;
+    timer = this.#system.timers.after(offerTimeoutMs, () => {
+      for (const id of awaited) settle(id, undefined);
+    });
+  }
+
+  #assign(queue: WaitQueue, count: number, offers: readonly Offer[]): void {
+    const standing = offers.filter(({ id }) => queue.registrations.has(id));
+    if (standing.length < count) {
+      this.#endAll(queue, allClients);
+      return;
+    }
+    const shares = new Map<string, number>();
+    for (const { id } of standing.sort((a, b) => a.sinceMs - b.sinceMs).slice(0, count))
+      shares.set(id, (shares.get(id) ?? 0) + 1);
+    for (const [id, share] of shares) {
+      runWithCallbacks(
+        () => queue.registrations.get(id)?.wake(share) ?? share,
+        (unused) => this.#assignSoon(queue, Math.min(unused, share)),
+        () => {
+          this.#end(queue, id, 0);
+          this.#assignSoon(queue, share);
+        },
+      );
     }
   }
 
-  #wakeAll(): void {
-    const ready = this.#ready;
-    this.#ready = new Map();
-    for (const [key, count] of ready) {
-      for (const queue of [...(this.#byKey.get(key)?.queues.values() ?? [])]) queue.wake(count);
+  #endAll(queue: WaitQueue, count: number): void {
+    for (const id of queue.registrations.keys()) this.#end(queue, id, count);
+  }
+
+  /** The report is deferred, because signals arrive in the middle of a write. */
+  #end(queue: WaitQueue, id: string, count: number): void {
+    const registration = queue.registrations.get(id);
+    if (registration === undefined) return;
+    const { clock, timers } = this.#system;
+    const atMs = clock.monotonicMs();
+    this.#remove(queue, id);
+    timers.soon(() => registration.end(count, atMs));
+  }
+
+  #remove({ key, name, registrations }: WaitQueue, id: string): void {
+    if (!registrations.delete(id) || registrations.size > 0) return;
+    const queues = this.#byKey.get(key);
+    queues?.delete(name);
+    if (queues?.size === 0) this.#byKey.delete(key);
+    if (this.#byKey.size > 0) return;
+    this.#expiryTimer?.cancel();
+    this.#expiryTimer = undefined;
+  }
+
+  /** Removes the registrations of nodes that have died, or whose `leave` message was lost. */
+  #expire(): void {
+    const nowMs = this.#system.clock.monotonicMs();
+    for (const queue of this.#allQueues()) {
+      for (const { id, expiresAtMs } of queue.registrations.values())
+        if (expiresAtMs <= nowMs) this.#end(queue, id, 0);
     }
   }
 
-  /** Returns the ticket's queue, or undefined if that queue is empty. */
-  #queueOf(key: string, ticket: WaitTicket): WaitQueue | undefined {
-    return this.#byKey.get(key)?.queues.get(queueName(ticket));
+  #queuesOf(key: string): Iterable<WaitQueue> {
+    return this.#byKey.get(key)?.values() ?? [];
   }
 
-  #remove(key: string, gone: Waiter): void {
-    const waiters = this.#byKey.get(key);
-    const queue = this.#queueOf(key, gone);
-    queue?.remove(gone);
-    if (queue?.length === 0) waiters?.queues.delete(queueName(gone));
-    waiters?.byId.delete(gone.id);
-    if (waiters?.byId.size === 0) this.#byKey.delete(key);
+  #allQueues(): readonly WaitQueue[] {
+    return [...this.#byKey.values()].flatMap((queues) => [...queues.values()]);
   }
 }
 
-function queueName({ queue, id }: Pick<WaitTicket, 'id' | 'queue'>): string {
-  return queue === undefined ? `alone ${id}` : `line ${queue}`;
+function createQueue(key: string, name: string | undefined): WaitQueue {
+  return { key, name, registrations: new Map(), unassigned: 0, isAssigning: false };
 }
 
-/** A queue can hold thousands of clients, so no operation iterates over all of them. */
-class WaitQueue {
-  /** Number of clients, including woken ones. */
-  length = 0;
-  /** Clients that have not been woken, longest-waiting first. */
-  readonly #free: Waiter[] = [];
-  /** Number of times that more elements arrived than there were clients to wake. */
-  #shortages = 0;
-
-  add(waiting: Waiter): void {
-    this.length += 1;
-    this.#free.splice(this.#positionOf(waiting), 0, waiting);
-  }
-
-  remove(waiting: Waiter): void {
-    this.length -= 1;
-    if (waiting.wokenAt === undefined) this.#free.splice(this.#positionOf(waiting), 1);
-  }
-
-  /** Wakes up to `count` clients. */
-  wake(count: number): void {
-    if (this.#free.length < count) this.#shortages += 1;
-    const woken = this.#free.splice(0, count);
-    for (const one of woken) one.wokenAt = this.#shortages;
-    for (const one of woken) one.wake();
-  }
-
-  /**
-   * True if elements arrived while this client was retrying and no other client could be woken for
-   * them.
-   */
-  owes({ wokenAt }: Waiter): boolean {
-    return wokenAt !== undefined && wokenAt < this.#shortages;
-  }
-
-  /** Returns the client's position in `#free`, by binary search. */
-  #positionOf({ sinceMs, number }: Waiter): number {
-    let low = 0;
-    let high = this.#free.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      const other = this.#free[middle] as Waiter;
-      if ((other.sinceMs - sinceMs || other.number - number) < 0) low = middle + 1;
-      else high = middle;
-    }
-    return low;
-  }
+function kindOf({ name }: WaitQueue): ElementKind {
+  if (name === listQueue) return 'list';
+  return name === sortedSetQueue ? 'sortedSet' : 'stream';
 }

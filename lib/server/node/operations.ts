@@ -44,9 +44,12 @@ import { KeyWaits } from '../../replication/transactions/key-waits.ts';
 import type { TransactionManager } from '../../replication/transactions/transaction.ts';
 import { UnackedPops } from '../../replication/transactions/unacked-pops.ts';
 import { WaitQueues } from '../../replication/transactions/wait-queues.ts';
-import { elementKinds, parseElementKey } from '../../storage/engine/element-keys.ts';
+import { WaitService } from '../../replication/transactions/wait-service.ts';
+import { elementKindOf, elementKinds, parseElementKey } from '../../storage/engine/element-keys.ts';
+import { storedCollectionKind } from '../../storage/records/meta-row.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import { parentRecordKey } from '../../storage/records/record-key.ts';
+import { readRecordStatus } from '../../storage/records/stored-record.ts';
 
 export interface OperationsDeps {
   readonly topology: Topology;
@@ -75,6 +78,7 @@ export class Operations {
   readonly #forwarder: Forwarder;
   readonly #pipeline: WritePipeline;
   readonly #transactionService: TransactionService;
+  readonly #waitService: WaitService;
   #isSingleNode: boolean;
 
   constructor(deps: ReplicationComponents, options: OperationsDeps) {
@@ -86,13 +90,14 @@ export class Operations {
     const waitQueues = createWaitQueues(deps);
     this.catchUp = new CollectionCatchUp(deps, elements);
     this.waits = new KeyWaits(deps, waitQueues);
+    this.#waitService = new WaitService(deps, this.waits, waitQueues);
     this.unackedPops = new UnackedPops(deps, () => this.transactions);
     this.coordinator = this.#createCoordinator(records, 'client');
     this.nestedCoordinator = this.#createCoordinator(records, 'nested');
     const grantor = new LeaseGrantor(deps, this.#locks);
     this.#forwarder = new Forwarder(deps);
     const isSingleNode = (): boolean => this.#isSingleNode;
-    const { unackedPops, waits } = this;
+    const { unackedPops } = this;
     const { locator, replica, ring, settings, transport } = deps;
     this.#commits = { grantor, records: replica.staging, replica, ring, transport, unackedPops };
     this.#consensus = new Consensus(deps, (section, executor) =>
@@ -115,8 +120,6 @@ export class Operations {
     );
     this.#transactionService = new TransactionService(deps, {
       grantor,
-      waits,
-      waitQueues,
       unackedPops,
       checkAllowed: options.checkPeer,
     });
@@ -138,12 +141,15 @@ export class Operations {
     handle(pipelineKinds.commit, 'keep', (request) => storeCommits(this.#commits, request));
     new PeerService(deps, { checkAllowed: checkPeer }).start();
     this.#transactionService.start();
+    this.#waitService.start((from) => checkPeer(from, 'read'));
     this.#consensus.start(this.#options.topology, checkPeer);
     failover.start();
   }
 
   stop(): void {
     this.#consensus.stop();
+    this.waits.stop();
+    this.#waitService.stop();
   }
 
   /** True if new operations skip the stages that involve other nodes. */
@@ -176,6 +182,7 @@ export class Operations {
   /** Ends the leases and blocked waits associated with a member that has gone down. */
   peerDown(id: PeerId): void {
     this.#transactionService.peerDown(id);
+    this.#waitService.peerDown(id);
   }
 
   #createCoordinator(reads: DigestReads, origin: 'client' | 'nested'): Coordinator {
@@ -211,18 +218,25 @@ export class Operations {
 
 /** Creates the queues of blocked clients, and wakes them when the replica's collections change. */
 function createWaitQueues({ replica, system }: ReplicationComponents): WaitQueues {
-  const waitQueues = new WaitQueues((run) => system.timers.soon(run));
+  const waitQueues = new WaitQueues(system);
   const { elements: watched } = replica;
   watched.onElement = (element, exists) => {
     if (waitQueues.isEmpty || !wakesBlockedClients(parseElementKey(element.storageKey), exists))
       return;
-    waitQueues.signalReady(parentRecordKey(element).id);
+    const { id } = parentRecordKey(element);
+    if (exists) waitQueues.signalElement(id);
+    else waitQueues.signalAll(id);
   };
-  watched.onSnapshot = (meta) => waitQueues.signalReady(meta.id, Number.POSITIVE_INFINITY);
+  watched.onSnapshot = (meta) => waitQueues.signalAll(meta.id);
   // Wake the blocked consumers of a deleted stream. Other blocking commands keep waiting when
   // their key is deleted.
   watched.onCollectionDeleted = (meta, kind) => {
-    if (kind === elementKinds.stream) waitQueues.signalReady(meta.id);
+    if (kind === elementKinds.stream) waitQueues.signalAll(meta.id);
+  };
+  watched.onKeyReplaced = (meta, row) => {
+    if (waitQueues.isEmpty || !waitQueues.has(meta.id)) return;
+    if (readRecordStatus(row).state === 'deleted') return;
+    waitQueues.signalType(meta.id, elementKindOf(storedCollectionKind(row)));
   };
   watched.onFlush = () => waitQueues.flushed();
   return waitQueues;

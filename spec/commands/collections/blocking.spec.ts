@@ -1,11 +1,13 @@
 import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
-import { Deferred, noop } from '../../../lib/base/maybe-promise.ts';
+import { Deferred } from '../../../lib/base/maybe-promise.ts';
 import { blockingHandler } from '../../../lib/commands/collections/blocking.ts';
 import type { CommandContext } from '../../../lib/commands/core/command.ts';
 import { Statistics } from '../../../lib/commands/diagnostics/statistics.ts';
 import { Session } from '../../../lib/commands/session/session.ts';
 import type { Reply } from '../../../lib/redis/resp/reply.ts';
+import { defaultPolicy } from '../../../lib/replication/coordinator/common/quorum-policy.ts';
+import { createLocalWaits } from '../../support/local-waits.ts';
 import { ManualTime } from '../../support/manual-time.ts';
 
 const disconnects: readonly (readonly [string, (client: Session) => void])[] = [
@@ -31,17 +33,19 @@ describe('a blocking command', () => {
       it(`does not block a client that ${how} by the time the first attempt ${outcome}`, async () => {
         const session = new Session(1, 'client', 'server', 0);
         const statistics = new Statistics();
-        const waits = { begin: () => ({ resume: noop, suspend: noop, end: noop }) };
-        const deps = { keyspace: { waits }, system: new ManualTime().system() };
+        const system = new ManualTime().system();
+        const keyspace = { waits: createLocalWaits(system) };
+        const deps = { keyspace, system, cluster: { isMultiNode: false } };
         const firstAttempt = new Deferred<Reply>();
         const run = blockingHandler({
           attempt: () => firstAttempt,
           keysOf: () => [],
-          forSingleKey: (args) => args,
+          forKeys: (args) => args,
           timeoutOf: () => 0,
           timeoutReply: null,
         });
-        const reply = run({ session, statistics, deps } as unknown as CommandContext, []);
+        const call = { session, statistics, deps, policy: defaultPolicy };
+        const reply = run(call as unknown as CommandContext, []);
         disconnect(session);
         finishAttempt(firstAttempt);
         await reply;

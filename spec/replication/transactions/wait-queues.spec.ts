@@ -1,132 +1,128 @@
 import { expect } from 'chai';
+import { Deferred } from '../../../lib/base/maybe-promise.ts';
 import {
+  allClients,
   consumerGroupQueue,
+  listQueue,
+  maxOfferedClients,
+  offerTimeoutMs,
+  sortedSetQueue,
   WaitQueues,
-  type WaitTicket,
+  type WaitRegistration,
 } from '../../../lib/replication/transactions/wait-queues.ts';
+import { ManualTime } from '../../support/manual-time.ts';
 
-/** Creates wait queues whose ticks end only when the test calls `endTick`. */
-function createQueues(...waiters: readonly Partial<WaitTicket>[]) {
-  const deferred: (() => void)[] = [];
-  const woken: string[] = [];
-  const queues = new WaitQueues((run) => deferred.push(run));
-  const ticket = (id: string, overrides: Partial<WaitTicket> = {}): WaitTicket => ({
-    ...{ id, sinceMs: 0, queue: '', wake: () => woken.push(id) },
-    ...overrides,
-  });
-  for (const [index, overrides] of waiters.entries())
-    queues.join('k', ticket(`w${index}`, overrides));
-  const endTick = (): string[] => {
-    while (deferred.length > 0) deferred.shift()?.();
-    return woken.splice(0);
+function createQueues() {
+  const time = new ManualTime();
+  const queues = new WaitQueues(time.system());
+  const events: string[] = [];
+  /** Registers a node whose clients started waiting at these times. */
+  const join = (id: string, clients: number[], overrides: Partial<WaitRegistration> = {}): void =>
+    queues.join('k', {
+      id,
+      queue: listQueue,
+      expiresAtMs: Number.POSITIVE_INFINITY,
+      offer: (count) => clients.slice(0, count),
+      wake: (count) => {
+        events.push(`${id} wakes ${count}`);
+        return count - clients.splice(0, count).length;
+      },
+      end: (count) => events.push(`${id} ends, waking ${count === allClients ? 'all' : count}`),
+      ...overrides,
+    });
+  const settle = async (): Promise<string[]> => {
+    for (let tick = 0; tick < 5; tick += 1) await new Promise(setImmediate);
+    return events.splice(0);
   };
-  return { queues, ticket, endTick };
+  const add = (count: number): Promise<string[]> => {
+    for (let left = count; left > 0; left -= 1) queues.signalElement('k');
+    return settle();
+  };
+  return { time, queues, join, settle, add };
 }
 
 describe('WaitQueues', () => {
-  it('wakes the longest-waiting client for each new element', () => {
-    const { queues, endTick } = createQueues({ sinceMs: 3 }, { sinceMs: 1 }, { sinceMs: 2 });
-    queues.signalReady('k');
-    queues.signalReady('k');
-    queues.signalReady('other');
-    expect(endTick()).to.deep.equal(['w1', 'w2']);
+  it('wakes the longest-waiting clients of all nodes, one for each element', async () => {
+    const { join, add } = createQueues();
+    join('a', [4, 5]);
+    join('b', [1, 2, 6]);
+    join('c', [3]);
+    expect(await add(3)).to.deep.equal(['b wakes 2', 'c wakes 1']);
+    expect(await add(1)).to.deep.equal(['a wakes 1']);
   });
 
-  it('passes a wakeup on when the woken client leaves without popping from the key', () => {
-    const { queues, endTick } = createQueues({}, {}, {});
-    queues.signalReady('k');
-    expect(endTick()).to.deep.equal(['w0']);
-    queues.leave('k', 'w0', false);
-    expect(endTick()).to.deep.equal(['w1']);
-    queues.leave('k', 'w1', true);
-    expect(endTick()).to.deep.equal([]);
-    queues.leave('k', 'w2', false);
-    expect(queues.isEmpty).to.equal(true);
+  it('assigns an unused wakeup to the next client', async () => {
+    const { join, add } = createQueues();
+    const leaving = [1];
+    join('a', leaving, { wake: () => leaving.splice(0).length });
+    join('b', [2]);
+    expect(await add(1)).to.deep.equal(['b wakes 1']);
   });
 
-  it('keeps the queue position of a client that was woken and found nothing', () => {
-    const { queues, ticket, endTick } = createQueues({ sinceMs: 1 }, { sinceMs: 2 });
-    queues.signalReady('k');
-    endTick();
-    queues.join('k', ticket('w0', { sinceMs: 1 }));
-    queues.signalReady('k');
-    expect(endTick()).to.deep.equal(['w0']);
+  it('ends the registration of a node that fails to wake its client, and wakes the next', async () => {
+    const { join, add } = createQueues();
+    join('a', [1], { wake: () => Promise.reject(new Error('lost')) });
+    join('b', [2]);
+    expect(await add(1)).to.deep.equal(['a ends, waking 0', 'b wakes 1']);
   });
 
-  it('wakes a client again if an element arrived during its retry', () => {
-    const { queues, ticket, endTick } = createQueues({});
-    queues.signalReady('k');
-    endTick();
-    queues.signalReady('k');
-    expect(endTick()).to.deep.equal([]);
-    queues.join('k', ticket('w0'));
-    expect(endTick()).to.deep.equal(['w0']);
-    queues.join('k', ticket('w0'));
-    expect(endTick()).to.deep.equal([]);
+  it('stops waiting for a node that does not offer its clients', async () => {
+    const { time, join, add, settle } = createQueues();
+    join('a', [], { offer: () => new Deferred() });
+    join('b', [2, 3]);
+    expect(await add(1)).to.deep.equal([]);
+    await time.advance(offerTimeoutMs);
+    expect(await settle()).to.have.members(['a ends, waking 0', 'b wakes 1']);
+    expect(await add(1)).to.deep.equal(['b wakes 1']);
   });
 
-  it('wakes all non-consuming readers and one client per queue', () => {
-    const [reader, other] = [{ queue: undefined }, { queue: 'other' }];
-    const { queues, endTick } = createQueues(reader, {}, other, reader, {}, other);
-    queues.signalReady('k');
-    expect(endTick()).to.have.members(['w0', 'w1', 'w2', 'w3']);
-    queues.leave('k', 'w2', false);
-    expect(endTick()).to.deep.equal(['w5']);
+  it('ends all registrations when there are more elements than clients', async () => {
+    const { time, queues, join, add } = createQueues();
+    join('a', [1]);
+    join('b', []);
+    expect(await add(2)).to.deep.equal(['a ends, waking all', 'b ends, waking all']);
+    expect([queues.isEmpty, time.pendingTimers]).to.deep.equal([true, 0]);
   });
 
-  it('wakes a reader only once more, however many elements arrived during its retry', () => {
-    const { queues, ticket, endTick } = createQueues({ queue: undefined });
-    for (let element = 0; element < 5; element += 1) queues.signalReady('k');
-    expect(endTick()).to.deep.equal(['w0']);
-    for (let element = 0; element < 5; element += 1) queues.signalReady('k');
-    endTick();
-    queues.join('k', ticket('w0', { queue: undefined }));
-    expect(endTick()).to.deep.equal(['w0']);
-    queues.join('k', ticket('w0', { queue: undefined }));
-    expect(endTick()).to.deep.equal([]);
+  it('collects no offers for more elements than the limit', async () => {
+    const { join, add } = createQueues();
+    join('a', [], { offer: () => new Deferred() });
+    expect(await add(maxOfferedClients + 1)).to.deep.equal(['a ends, waking all']);
   });
 
-  it('wakes 30,000 clients of one key in order, one per element', () => {
-    const { queues, ticket, endTick } = createQueues();
-    const ids = Array.from({ length: 30_000 }, (_, at) => `w${at}`);
-    // Register in swapped pairs, so that the second of each pair has waited longer.
-    for (const at of ids.keys()) queues.join('k', ticket(`w${at ^ 1}`, { sinceMs: at ^ 1 }));
-    const woken = ids.flatMap((id) => {
-      queues.signalReady('k');
-      const next = endTick();
-      queues.leave('k', id, true);
-      return next;
-    });
-    expect(woken).to.deep.equal(ids);
-    expect(queues.isEmpty).to.equal(true);
+  it('wakes all readers, and one client of each queue', async () => {
+    const { join, add } = createQueues();
+    join('reader', [1, 2], { queue: undefined });
+    for (const group of ['g', 'h']) join(group, [1, 2], { queue: consumerGroupQueue(group) });
+    expect(await add(1)).to.deep.equal(['reader ends, waking all', 'g wakes 1', 'h wakes 1']);
   });
 
-  it('removes only the leaving client when several have the same start time', () => {
-    const { queues, endTick } = createQueues({}, {}, {}, {});
-    queues.leave('k', 'w2', false);
-    queues.signalReady('k', Number.POSITIVE_INFINITY);
-    expect(endTick()).to.deep.equal(['w0', 'w1', 'w3']);
+  it('ends the registrations for other types when a key is created', async () => {
+    const { queues, join, settle } = createQueues();
+    join('list', [1]);
+    join('scores', [1], { queue: sortedSetQueue });
+    queues.signalType('k', 'list');
+    expect(await settle()).to.deep.equal(['scores ends, waking 0']);
+    queues.signalType('k', undefined);
+    expect(await settle()).to.deep.equal(['list ends, waking 0']);
   });
 
-  it('wakes clients after a flush only on keys with a blocked consumer group', () => {
-    const pops = createQueues({ queue: 'list' }, {});
-    pops.queues.flushed();
-    expect(pops.endTick()).to.deep.equal([]);
-    const consumers = createQueues(
-      { queue: consumerGroupQueue('g') },
-      { queue: consumerGroupQueue('g') },
-    );
-    consumers.queues.flushed();
-    expect(consumers.endTick()).to.deep.equal(['w0', 'w1']);
+  it('wakes only the readers of consumer groups after a flush', async () => {
+    const { queues, join, settle } = createQueues();
+    join('list', [1]);
+    join('reader', [1], { queue: undefined });
+    join('group', [1], { queue: consumerGroupQueue('g') });
+    queues.flushed();
+    expect(await settle()).to.deep.equal(['group ends, waking all']);
   });
 
-  it('passes on the wakeups of clients whose node has failed', () => {
-    const { queues, ticket, endTick } = createQueues();
-    queues.join('k', ticket('n1:1'));
-    queues.join('k', ticket('n2:1'));
-    queues.signalReady('k');
-    expect(endTick()).to.deep.equal(['n1:1']);
-    queues.removeClients('n1:');
-    expect(endTick()).to.deep.equal(['n2:1']);
+  it('removes a registration that is not renewed', async () => {
+    const { time, queues, join, settle } = createQueues();
+    join('a', [], { expiresAtMs: time.monotonicMs() + 30_000 });
+    await time.advance(29_000);
+    expect(queues.isEmpty).to.equal(false);
+    await time.advance(6000);
+    expect(await settle()).to.deep.equal(['a ends, waking 0']);
+    expect([queues.isEmpty, time.pendingTimers]).to.deep.equal([true, 0]);
   });
 });

@@ -53,6 +53,8 @@ export class ElementTracker {
    * type.
    */
   onCollectionDeleted: (meta: RecordKey, kind: number) => void = noop;
+  /** Called before the commit when a key gets a string, a tombstone or a new collection. */
+  onKeyReplaced: (meta: RecordKey, row: Buffer) => void = noop;
   /** Called before the commit when a database is flushed. */
   onFlush: () => void = noop;
   readonly #options: ElementTrackerOptions;
@@ -261,6 +263,7 @@ export class ElementTracker {
       this.onCollectionDeleted(recordKey, kind);
       enqueue(this.#cleared, recordKey);
     }
+    if (!sameGeneration && row !== undefined) this.onKeyReplaced(recordKey, row);
     const hasElements = row !== undefined && storedCollectionKind(row) !== 0;
     if (hasElements && hasNewSnapshot(previous, row)) this.onSnapshot(recordKey);
     if (hasElements && this.#isRemoteWrite && hasSiblings(row))
