@@ -32,6 +32,7 @@ import { simulateStartups } from './startups.ts';
 import { createFailoverPlan, createFencingPlan, createLateProposalPlan } from './strict-plan.ts';
 import { simulateTransfers } from './transfers.ts';
 import { simulateUsers } from './users.ts';
+import { simulateWorkers } from './workers.ts';
 
 type LinearKind = 'linear' | `linear-${LinearScenario}`;
 /** Workloads that generate their own scenario from any seed. */
@@ -59,6 +60,7 @@ const workloads = {
   startups: simulateStartups,
   transfers: simulateTransfers,
   users: simulateUsers,
+  workers: simulateWorkers,
 } as const;
 type WorkloadKind = keyof typeof workloads;
 export type PlanKind = PlanSizeName | 'changing' | WorkloadKind | LinearKind;

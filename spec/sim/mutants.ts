@@ -4,6 +4,7 @@
  * line.
  */
 
+import { blockingMutants } from './blocking-mutants.ts';
 import { collectionMutants } from './collection-mutants.ts';
 import { counterMutants } from './counter-mutants.ts';
 import { importMutants } from './import-mutants.ts';
@@ -479,6 +480,7 @@ export const mutants: readonly Mutant[] = [
       },
     ],
   },
+  ...blockingMutants,
   ...collectionMutants,
   ...importMutants,
   ...orderedMutants,

@@ -11,7 +11,7 @@
  *                    small, usual, large, swinging, patient: one plan size (sizes.ts)
  *                    changing: plans that change the ring
  *                    amnesia, carts, counters, multi-key, overwrites, queues, sessions, sloppy,
- *                      transfers: application workloads (workload-harness.ts)
+ *                      transfers, workers: application workloads (workload-harness.ts)
  *                    linear: linearizability tests (linear-plan.ts); for a single scenario, use
  *                      linear-healthy, -crowd, -pauses, -restarts, -clocks or -distances
  *                    fencing, failovers, late-proposals: strict mode (strict-plan.ts)

@@ -135,7 +135,11 @@ export class SimRing {
       'all nodes serve clients',
     );
     for (const { startError } of down) if (startError !== undefined) throw startError;
-    await this.until(() => this.#allSeeAll(), bootstrapTimeoutMs, 'all nodes see each other');
+    await this.untilAllConnected();
+  }
+
+  untilAllConnected(): Promise<void> {
+    return this.until(() => this.#allSeeAll(), bootstrapTimeoutMs, 'all nodes see each other');
   }
 
   at(index: number): SimMachine {

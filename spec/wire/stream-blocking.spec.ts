@@ -39,6 +39,33 @@ describe('clients blocked on a stream', () => {
     await waitForBlocked(0);
   });
 
+  it('receive a shared read in their own protocol version, and are tracked individually', async () => {
+    const clients = await Promise.all([2, 3].map(() => RawClient.connect(server().port)));
+    const [resp2, resp3] = clients as [RawClient, RawClient];
+    const texts = clients.map((client) => {
+      const received: string[] = [];
+      client.socket.on('data', (bytes: Buffer) => received.push(String(bytes)));
+      return () => received.join('');
+    });
+    const read = encodeRequest('XREAD', 'BLOCK', '0', 'STREAMS', 's', '0');
+    resp2.send(read);
+    await waitForBlocked(1);
+    for (const request of [
+      encodeRequest('HELLO', '3'),
+      encodeRequest('CLIENT', 'TRACKING', 'ON'),
+      read,
+    ])
+      resp3.send(request);
+    await waitForBlocked(2);
+    await writer.xadd('s', '1-1', 'n', '1');
+    const entries = '$1\r\ns\r\n*1\r\n*2\r\n$3\r\n1-1\r\n*2\r\n$1\r\nn\r\n$1\r\n1\r\n';
+    await until('both have the entry', async () => texts.every((text) => text().includes(entries)));
+    expect(texts[0]?.()).to.equal(`*1\r\n*2\r\n${entries}`);
+    expect(texts[1]?.()).to.contain(`%1\r\n${entries}`);
+    await until('the key is invalidated', async () => /invalidate/.test(`${texts[1]?.()}`));
+    for (const { socket } of clients) socket.destroy();
+  });
+
   it('receive one entry each, in the order they blocked, within a consumer group', async () => {
     await writer.xgroup('CREATE', 's', 'g', '$', 'MKSTREAM');
     const replies: Promise<unknown>[] = [];
