@@ -62,14 +62,14 @@ export function blockingHandler(command: BlockingCommand): Handler {
   };
 }
 
-/** False if some keys are presumed empty, or if the attempt would span many keys and nodes. */
+/** False if some keys are likely to be empty, or if the attempt would span many keys and nodes. */
 function needsFirstAttempt(
   call: CommandContext,
   command: BlockingCommand,
   args: readonly Buffer[],
 ): boolean {
   const request = waitRequestOf(call, command, args);
-  if (call.deps.keyspace.waits.presumesAnyEmpty(request)) return false;
+  if (call.deps.keyspace.waits.isAnyLikelyEmpty(request)) return false;
   return request.keys.length <= maxDirectKeys || haveOneCoordinator(call, request.keys);
 }
 

@@ -81,7 +81,7 @@ export interface KeyspaceDeps {
   /** Used inside a transaction for operations that must run outside it. */
   readonly coordinator: Coordinator;
   /** Clients that are blocked on keys. */
-  readonly waits: Pick<KeyWaits, 'begin' | 'presumesAnyEmpty' | 'reads'>;
+  readonly waits: Pick<KeyWaits, 'begin' | 'isAnyLikelyEmpty' | 'reads'>;
   /**
    * Tracks elements that other nodes have popped for this node's clients until delivery is
    * acknowledged.

@@ -125,10 +125,10 @@ export class KeyWaits {
   }
 
   /** True if the request need not read all its keys before it blocks. */
-  presumesAnyEmpty(request: WaitRequest): boolean {
+  isAnyLikelyEmpty(request: WaitRequest): boolean {
     if (this.#byId.size === 0) return false;
     const idOf = watchIdsOf(request);
-    return request.keys.some((_, at) => this.#byId.get(idOf(at))?.watch.isPresumedEmpty());
+    return request.keys.some((_, at) => this.#byId.get(idOf(at))?.watch.isLikelyEmpty);
   }
 
   /** Adds a client. `hasTried` is true if its command has already found all keys empty. */

@@ -4,8 +4,9 @@
  * commands/collections/blocking.ts runs the reads.
  *
  * A key is _presumed empty_ if an attempt that started after its registration found nothing. Clients
- * block on such a key without reading it. Any other key is read by each arriving client, and by the
- * blocked clients one at a time, until one finds it empty (rule: standing registrations).
+ * block on such a key without reading it. Any other key is read by the blocked clients, one at a time,
+ * until one finds it empty (rule: standing registrations). If it is likely to have data, each arriving
+ * client reads it too.
  *
  * The presumption can be out of date while a message is in flight, so it never decides a reply. A key
  * is _confirmed_ for a client by any read that started after the client's command and found nothing
@@ -59,6 +60,11 @@ export class KeyWatch {
   emptyReadAt = 0;
   /** The key was unchanged until this monotonic time, according to its coordinator. */
   unchangedUntilMs = Number.NEGATIVE_INFINITY;
+  /**
+   * True if nothing suggests data since the last empty read. It stays true while a registration is
+   * renewed, so that a change of coordinator does not make every arriving client read the key.
+   */
+  isLikelyEmpty = false;
   #isRegistered = false;
   readonly #events: EventCounter;
   /** False if the clients only read, so that one change concerns all of them. */
@@ -103,8 +109,14 @@ export class KeyWatch {
   /** See `WaitRegistration`. */
   end(count: number, changedAtMs: number): void {
     if (this.isPresumedEmpty()) this.unchangedUntilMs = changedAtMs;
+    if (count > 0) this.isLikelyEmpty = false;
     if (this.#consumes) void this.wake(count);
     this.setRegistered(false);
+  }
+
+  recordEmptyRead(startedAt: number): void {
+    this.emptyReadAt = Math.max(this.emptyReadAt, startedAt);
+    this.isLikelyEmpty = true;
   }
 
   invalidate(): void {
@@ -202,7 +214,7 @@ export class BlockedClient {
     const isDue = (interest: Interest): boolean => {
       const { watch, mustTry } = interest;
       if (interest === granted || (mayScout && watch.enlist(interest))) return true;
-      return this.#isUnconfirmed(interest) && (mustTry || !watch.isPresumedEmpty());
+      return this.#isUnconfirmed(interest) && (mustTry || !watch.isLikelyEmpty);
     };
     return this.#interests.filter(isDue).map(({ index }) => index);
   }
@@ -243,14 +255,16 @@ export class BlockedClient {
     interest.isConfirmed ||= outcome !== 'failed';
     if (outcome === 'empty') {
       watch.emptyAttemptAt = Math.max(watch.emptyAttemptAt, startedAt);
-      watch.emptyReadAt = Math.max(watch.emptyReadAt, startedAt);
+      watch.recordEmptyRead(startedAt);
     }
     // A grant that arrived during the attempt is for an element that the attempt may have missed.
     if (isGranted && (outcome === 'failed' || grant.grantedAt < startedAt))
       this.#settleGrant(outcome !== 'failed');
     // The key has changed without notice, for example by XGROUP SETID, and may hold more data.
     const isUnexpected = outcome === 'refused' || (outcome === 'found' && !isGranted);
-    if (isUnexpected && watch.isPresumedEmpty()) watch.invalidate();
+    if (!isUnexpected) return;
+    watch.isLikelyEmpty = false;
+    if (watch.isPresumedEmpty()) watch.invalidate();
   }
 
   /**
@@ -260,7 +274,7 @@ export class BlockedClient {
   recordProbe(index: number, startedAt: number, isEmpty: boolean): void {
     const interest = this.#interestAt(index);
     const { watch } = interest;
-    if (isEmpty) watch.emptyReadAt = Math.max(watch.emptyReadAt, startedAt);
+    if (isEmpty) watch.recordEmptyRead(startedAt);
     else interest.mustTry = true;
   }
 

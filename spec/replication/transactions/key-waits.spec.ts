@@ -76,8 +76,8 @@ describe('KeyWaits', () => {
     await time.advance(lingerMs / 2);
     block(request).end();
     expect(sent.splice(0)).to.deep.equal([['n1', 'join']]);
-    expect(waits.presumesAnyEmpty(request)).to.equal(true);
-    expect(waits.presumesAnyEmpty(requestFor('queue', 'other quorum'))).to.equal(false);
+    expect(waits.isAnyLikelyEmpty(request)).to.equal(true);
+    expect(waits.isAnyLikelyEmpty(requestFor('queue', 'other quorum'))).to.equal(false);
     await time.advance(lingerMs + checkAndRetryMs);
     expect([sent, waits.count, time.pendingTimers]).to.deep.equal([[['n1', 'leave']], 0, 0]);
   });
