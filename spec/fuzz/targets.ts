@@ -13,6 +13,7 @@ import { pipelineTargets } from './pipeline-targets.ts';
 import { streamElementTargets } from './stream-targets.ts';
 import type { FuzzTarget } from './target.ts';
 import { userTargets } from './user-targets.ts';
+import { waitTargets } from './wait-targets.ts';
 
 export const targets: readonly FuzzTarget[] = [
   ...clientTargets,
@@ -22,6 +23,7 @@ export const targets: readonly FuzzTarget[] = [
   ...participantTargets,
   ...streamElementTargets,
   ...userTargets,
+  ...waitTargets,
   ...memberTargets,
   ...diskTargets,
 ];

@@ -4,6 +4,7 @@
  * line.
  */
 
+import { blockingMutants } from './blocking-mutants.ts';
 import { collectionMutants } from './collection-mutants.ts';
 import { counterMutants } from './counter-mutants.ts';
 import { crossGroupMutants } from './cross-group-mutants.ts';
@@ -480,6 +481,7 @@ export const mutants: readonly Mutant[] = [
       },
     ],
   },
+  ...blockingMutants,
   ...collectionMutants,
   ...importMutants,
   ...orderedMutants,
