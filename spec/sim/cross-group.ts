@@ -82,6 +82,8 @@ class Bank {
     for (const key of this.#accounts) await ring.run(0, 'SET', key, initialBalance);
     const clients = ring.present.flatMap((node) => [this.#write(node), this.#read(node)]);
     await ring.time.run(Promise.all([...clients, this.#disturb()]));
+    for (let left = this.#scenario === 'healthy' ? 100 : 0; left > 0; left -= 1)
+      await ring.time.run(this.#readDuringSlowCommit());
     await this.#harness.endFaults();
     await ring.time.advance(8000);
     await this.#checkOutcome();
@@ -186,6 +188,32 @@ class Bank {
     const [first = 0, second = Number.NaN] = (await this.#harness.send(node, reads)).map(Number);
     if (second < first)
       this.#failures.push(`X2: a counter was ${second} after the other was ${first}`);
+  }
+
+  /** Delays a commit on its way to the replicas of one key, and reads both keys meanwhile. */
+  async #readDuringSlowCommit(): Promise<void> {
+    const [harness, random] = [this.#harness, this.#random];
+    const { network } = harness.ring;
+    const hosts = harness.ring.present.map((node) => harness.ring.at(node).host);
+    const ownersOf = async (key: string) =>
+      (await this.#send(0, [['DYN.RING', 'OWNERS', key]])) as string[];
+    const [fast, slow] = [`probe${random.u48()}`, `probe${random.u48()}`];
+    const [executor = '', ...readers] = await ownersOf(fast);
+    const [participant, ...replicas] = await ownersOf(slow);
+    // The transaction must be able to execute without the delayed links.
+    if (participant === executor || replicas.some((one) => [executor, ...readers].includes(one)))
+      return;
+    for (const replica of replicas) network.hold(executor, replica);
+    const released = harness.sleep(120).then(() => {
+      for (const replica of replicas) network.release(executor, replica);
+    });
+    const written = this.#send(hosts.indexOf(executor), multi(['INCR', fast], ['INCR', slow]));
+    await harness.sleep(70);
+    const read = random.chance(0.5) ? [['GET', fast]] : multi(['GET', fast]);
+    const first = Number(await this.#send(hosts.indexOf(random.pick(readers)), read));
+    const second = Number(await this.#send(hosts.indexOf(random.pick(replicas)), [['GET', slow]]));
+    if (second < first) this.#failures.push(`X2: ${slow} was unchanged after ${fast} had changed`);
+    await Promise.all([written, released]);
   }
 
   /** Returns the last reply, or undefined if it did not arrive. */

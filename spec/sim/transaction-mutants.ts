@@ -71,9 +71,9 @@ export const transactionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/pipeline/leases.ts',
-        find: 'const call = transport.call(peer, transactionKinds.acquireLease, body, settings().timeoutMs);',
+        find: 'const call = transport.call(ring.idOf(grantor), kind, body, settings().timeoutMs);',
         replace:
-          'const call = this.#deps.throttle.run(recordKeys[0].slot, () =>\n        transport.call(peer, transactionKinds.acquireLease, body, settings().timeoutMs),\n      );',
+          'const call = this.#deps.throttle.run(0, () =>\n        transport.call(ring.idOf(grantor), kind, body, settings().timeoutMs),\n      );',
       },
       // Otherwise the throttle would notice the deadlock and raise its limit.
       {

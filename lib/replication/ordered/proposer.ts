@@ -45,8 +45,11 @@ const noLookUps = { retriedSlots: [], lookUps: [], lookBackMs: 0 };
 
 export class Proposer {
   readonly #deps: ProposerDeps;
-  /** Higher ballots that other owners have reported: per slot, and for all slots. */
-  readonly #rivals = new Map<number, number>();
+  /**
+   * The highest ballots that this node has used or that owners have reported: per slot, and for all
+   * slots. The local acceptor knows them only for slots that this node owns.
+   */
+  readonly #knownBallots = new Map<number, number>();
   #floor = 0;
   /** The running recovery, which this node's elections must not preempt. */
   #recovery: { readonly slots: Set<number>; readonly done: Deferred<void> } | undefined;
@@ -57,8 +60,8 @@ export class Proposer {
 
   /** The highest ballot known for the slot. */
   highestBallot(slot: number): number {
-    const rival = this.#rivals.size === 0 ? 0 : (this.#rivals.get(slot) ?? 0);
-    return Math.max(this.#deps.acceptor.core.promised(slot), this.#floor, rival);
+    const known = this.#knownBallots.get(slot) ?? 0;
+    return Math.max(this.#deps.acceptor.core.promised(slot), this.#floor, known);
   }
 
   votersOf(slots: readonly number[]): OwnerSets {
@@ -212,7 +215,7 @@ export class Proposer {
 
   #newClaim(slots: readonly number[]): Claim {
     const ballots = slots.map((slot) => this.highestBallot(slot) + 1);
-    for (const slot of slots) this.#rivals.delete(slot);
+    for (const [at, slot] of slots.entries()) this.#knownBallots.set(slot, ballots[at] ?? 0);
     return { layout: this.#deps.layout(), slots, ballots };
   }
 
@@ -258,7 +261,7 @@ export class Proposer {
       this.#floor = Math.max(this.#floor, result.floor);
       for (const [at, slot] of claimOf(request).slots.entries()) {
         const promised = result.promised[at] ?? 0;
-        if (promised > this.highestBallot(slot)) this.#rivals.set(slot, promised);
+        if (promised > this.highestBallot(slot)) this.#knownBallots.set(slot, promised);
       }
       return result;
     });

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { Deferred } from '../../../lib/base/maybe-promise.ts';
 import { decodeAcceptorRow } from '../../../lib/replication/ordered/acceptor-store.ts';
 import {
   decodeOrderedMessage,
@@ -8,6 +9,7 @@ import {
   encodeOrderedMessage,
   encodeOrderedResponse,
 } from '../../../lib/replication/ordered/ordered-messages.ts';
+import { Proposer } from '../../../lib/replication/ordered/proposer.ts';
 import { ReceiptLog } from '../../../lib/replication/ordered/receipt-log.ts';
 import { root } from '../../support/root.ts';
 import { sampleMessages, sampleProposal, sampleReceipts, sampleResponses } from './samples.ts';
@@ -44,5 +46,40 @@ describe('ReceiptLog', () => {
     log.add(Buffer.alloc(14 * 5000), 20);
     expect(log.find([id], 0)).to.have.length(0);
     expect(log.completeSinceMs).to.equal(10);
+  });
+});
+
+describe('Proposer', () => {
+  it('wins slots that it does not own when their owners have promised different ballots', async () => {
+    // Member 1 owns slot 0, and member 2 owns slot 1.
+    const promised = [5, 0];
+    const voters = [[[1]], [[2]]];
+    const proposer = new Proposer({
+      self: 0,
+      system: { clock: { monotonicMs: () => 0 }, timers: { after: () => undefined } },
+      acceptor: { core: { promised: () => 0 } },
+      layout: () => 1,
+      votersOf: (slot) => voters[slot],
+      call: (member, { claim }) => {
+        const slot = member - 1;
+        const isHigher = claim.ballots[slot] > promised[slot];
+        if (isHigher) promised[slot] = claim.ballots[slot];
+        const response = new Deferred();
+        response.resolve(
+          isHigher
+            ? { status: 'vote', memoryMs: 0, slots: [], proposals: [] }
+            : {
+                status: 'preempted',
+                floor: 0,
+                promised: promised.map((n, at) => (at === slot ? n : 0)),
+              },
+        );
+        return response;
+      },
+    });
+    const elect = () =>
+      proposer.elect({ slots: [0, 1], retriedSlots: [], lookUps: [], lookBackMs: 0 });
+    expect(await elect().catch(() => 'preempted')).to.equal('preempted');
+    expect((await elect()).claim.ballots).to.deep.equal([6, 2]);
   });
 });
