@@ -9,7 +9,7 @@ import {
   encodeOrderedMessage,
   encodeOrderedResponse,
 } from '../../../lib/replication/ordered/ordered-messages.ts';
-import { Proposer } from '../../../lib/replication/ordered/proposer.ts';
+import { Proposer, type ProposerDeps } from '../../../lib/replication/ordered/proposer.ts';
 import { ReceiptLog } from '../../../lib/replication/ordered/receipt-log.ts';
 import { root } from '../../support/root.ts';
 import { sampleMessages, sampleProposal, sampleReceipts, sampleResponses } from './samples.ts';
@@ -54,16 +54,17 @@ describe('Proposer', () => {
     // Member 1 owns slot 0, and member 2 owns slot 1.
     const promised = [5, 0];
     const voters = [[[1]], [[2]]];
-    const proposer = new Proposer({
+    const deps = {
       self: 0,
       system: { clock: { monotonicMs: () => 0 }, timers: { after: () => undefined } },
       acceptor: { core: { promised: () => 0 } },
       layout: () => 1,
-      votersOf: (slot) => voters[slot],
-      call: (member, { claim }) => {
+      votersOf: (slot: number) => voters[slot],
+      call: (member: number, { claim }: { claim: { ballots: number[] } }) => {
         const slot = member - 1;
-        const isHigher = claim.ballots[slot] > promised[slot];
-        if (isHigher) promised[slot] = claim.ballots[slot];
+        const ballot = claim.ballots[slot] ?? 0;
+        const isHigher = ballot > (promised[slot] ?? 0);
+        if (isHigher) promised[slot] = ballot;
         const response = new Deferred();
         response.resolve(
           isHigher
@@ -76,7 +77,8 @@ describe('Proposer', () => {
         );
         return response;
       },
-    });
+    };
+    const proposer = new Proposer(deps as unknown as ProposerDeps);
     const elect = () =>
       proposer.elect({ slots: [0, 1], retriedSlots: [], lookUps: [], lookBackMs: 0 });
     expect(await elect().catch(() => 'preempted')).to.equal('preempted');
