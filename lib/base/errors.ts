@@ -80,3 +80,9 @@ export class StoreError extends Error {
 export function isError(value: unknown): value is Error {
   return Object.prototype.toString.call(value) === '[object Error]';
 }
+
+/** Aborts a transaction body that needs data that has not been loaded. It is then run again. */
+export class NotLoadedError extends Error {}
+export const notLoaded: NotLoadedError = new NotLoadedError(
+  'the transaction needs data that is not loaded yet',
+);

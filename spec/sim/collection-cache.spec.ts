@@ -75,6 +75,8 @@ function pipeline(ring: SimRing, requests: readonly Request[]): Promise<unknown[
 }
 
 async function expectWithinBudget(ring: SimRing): Promise<void> {
+  // Changed pages leave the cache once a checkpoint has written them.
+  await ring.time.advance(200);
   for (const node of ring.present) {
     const used = Number((await ring.info(node)).get('collection_cache_used_bytes'));
     expect(used, `node ${node}`).to.be.at.most(budgetBytes);
@@ -114,9 +116,9 @@ for (const nodes of [1, 3]) {
     beforeEach(async () => {
       ring = await new SimRing(1, { nodes }).bootstrap();
       loads = 0;
-      CollectionLoader.prototype.read = function (pending) {
+      CollectionLoader.prototype.read = function () {
         loads += 1;
-        return read.call(this, pending);
+        return read.call(this);
       };
     });
 
@@ -160,7 +162,7 @@ for (const nodes of [1, 3]) {
           expect(reply, requests[at]?.slice(0, 2).join(' ')).to.deep.equal(expected[at]);
         }
       }
-      expect(loads).to.be.above(20);
+      expect(Number((await ring.info(0)).get('collection_index_checkpoints'))).to.be.above(5);
     });
   });
 }

@@ -28,23 +28,6 @@ export const crossGroupMutants: readonly Mutant[] = [
     ],
   },
   {
-    name: 'cross-group-unlocks-early',
-    why: 'the leases end before every group has stored its rows',
-    only: 'cross-group',
-    edits: [
-      {
-        file: 'lib/replication/pipeline/cross-group-commit.ts',
-        find: 'if (groups.length > 1) batch?.lease?.holdUntil(done);',
-        replace: '',
-      },
-      {
-        file: 'lib/replication/pipeline/participant-service.ts',
-        find: 'rows.length === 0 ? undefined',
-        replace: 'rows.length >= 0 ? undefined',
-      },
-    ],
-  },
-  {
     name: 'cross-group-extends-unlocked',
     why: 'a key that a script discovers is used although its lease was refused',
     only: 'cross-group',

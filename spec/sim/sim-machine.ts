@@ -17,6 +17,7 @@ import { ClientRegistry } from '../../lib/server/clients/client-registry.ts';
 import { Config } from '../../lib/server/config/config.ts';
 import { createNode, type Node } from '../../lib/server/node/node.ts';
 import type { Storage } from '../../lib/storage/engine/storage.ts';
+import type { IndexLimits } from '../../lib/storage/replica/indexes/index-manager.ts';
 import { createProcessDeps, toPlainReply } from '../support/fake-node.ts';
 import { silentLog } from '../support/logs.ts';
 import type { SimRedis } from './sim-redis.ts';
@@ -56,6 +57,7 @@ export interface MachineOptions {
   /** Returns the release that the next process runs, or undefined for the current build. */
   program(): NodeRelease | undefined;
   log(text: string): void;
+  readonly indexLimits?: IndexLimits | undefined;
   /** The server that REPLICAOF connects to. */
   readonly source?: SimRedis | undefined;
 }
@@ -145,6 +147,7 @@ export class SimMachine {
       transport: this.transport,
       ...createProcessDeps(this.#clients),
       pubsub: this.pubsub,
+      indexLimits: this.#options.indexLimits,
       connectToSource: source && (() => source.connect(system.timers)),
     });
   }

@@ -14,10 +14,13 @@ import { type CommandArg, SimConnection } from './sim-connection.ts';
 import { type NodeRelease, SimMachine } from './sim-machine.ts';
 import { SimNetwork, type SimNetworkOptions } from './sim-network.ts';
 import type { SimRedis } from './sim-redis.ts';
+import { tinyIndexLimits } from './tiny-pages.ts';
 import { Trace } from './trace.ts';
 import { VirtualTime } from './virtual-time.ts';
 
 export interface SimRingOptions {
+  /** Moves even small collections to pages, of a different size on each node. */
+  readonly hasTinyPages?: boolean;
   /** Number of initial members. A single node is started without seeds. */
   readonly nodes: number;
   /** Total number of machines. Those beyond `nodes` can be added with `join`. */
@@ -346,6 +349,9 @@ export class SimRing {
       transport: (system, clusterName) => this.#transport(host, system, clusterName),
       sockets: () => this.network.sockets(host),
       source: this.#options.source,
+      indexLimits: this.#options.hasTinyPages
+        ? tinyIndexLimits(this.time.stream(`pages ${host}`))
+        : undefined,
       program: () => this.#options.program?.(index),
       log: (text) => {
         this.trace.add(host, text);

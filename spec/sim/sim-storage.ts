@@ -8,10 +8,12 @@
  * batches stay in the log even when synced, so that they can be damaged. The running process's view
  * (`#view`) can differ from the result of recovery, which is how LevelDB silently loses data.
  */
+
 import { emptyBytes, fromMapKey, mapKey, ownedCopy } from '../../lib/base/bytes.ts';
 import { StoreError } from '../../lib/base/errors.ts';
 import type { MaybePromise } from '../../lib/base/maybe-promise.ts';
 import type { Random, Timers } from '../../lib/base/runtime/interfaces.ts';
+import { keyFamilies } from '../../lib/storage/engine/keys.ts';
 import type {
   Cursor,
   KeyRange,
@@ -80,6 +82,10 @@ export class SimStorage implements StorageEngine {
   /** Called before every batch is written, whether or not the write succeeds. */
   onBatch: ((changes: readonly RowChange[]) => void) | undefined;
 
+  #hasIndexes = false;
+  #isReopening = false;
+  readonly #cursors = new Set<object>();
+
   constructor(timers: Timers, random: Random, options: SimStorageOptions = {}) {
     this.#timers = timers;
     this.#random = random;
@@ -133,7 +139,7 @@ export class SimStorage implements StorageEngine {
     return row === undefined ? 'deleted' : ownedCopy(row);
   }
 
-  get(key: Buffer): MaybePromise<Buffer | undefined> {
+  get(key: Buffer, isUrgent = false): MaybePromise<Buffer | undefined> {
     this.#assertOpen();
     if (this.failReads > 0) {
       this.failReads -= 1;
@@ -141,10 +147,21 @@ export class SimStorage implements StorageEngine {
     }
     const row = this.#view.get(mapKey(key));
     const copy = row === undefined ? undefined : ownedCopy(row);
-    return this.#random.below(2) === 0 ? copy : this.#wait().then(() => copy);
+    const isSync = isUrgent && this.#hasIndexes ? !this.#isReopening : this.#random.below(2) === 0;
+    return isSync ? copy : this.#wait().then(() => copy);
+  }
+
+  /** Under load, the real engine is reopened every minute, unless a cursor is open. */
+  #reopenSometimes(): void {
+    if (!this.#hasIndexes || this.#cursors.size > 0 || this.#random.below(10) > 0) return;
+    this.#isReopening = true;
+    this.#timers.after(this.#random.below(20) / 10, () => {
+      this.#isReopening = false;
+    });
   }
 
   async batch(changes: readonly RowChange[], sync: boolean): Promise<void> {
+    this.#hasIndexes ||= changes.some(({ key }) => key[0] === keyFamilies.index);
     this.#assertOpen();
     this.onBatch?.(changes);
     const batch = logged(changes);
@@ -169,6 +186,7 @@ export class SimStorage implements StorageEngine {
     this.#append(batch);
     if (sync) for (const earlier of this.#log) earlier.synced = true;
     this.#mergeOldest();
+    this.#reopenSometimes();
   }
 
   async sync(): Promise<void> {
@@ -237,6 +255,8 @@ export class SimStorage implements StorageEngine {
 
   /** Simulates a process crash or a power failure. */
   crash(kind: 'process' | 'power'): void {
+    this.#cursors.clear();
+    this.#isReopening = false;
     this.#incarnation += 1;
     this.#isOpen = false;
     if (this.#inFlight !== undefined && this.#random.below(2) === 0) {
@@ -437,7 +457,9 @@ export class SimStorage implements StorageEngine {
       }
       return page;
     };
-    return { next, close: async () => undefined };
+    this.#cursors.add(next);
+    this.#isReopening = false;
+    return { next, close: async () => void this.#cursors.delete(next) };
   }
 
   #assertOpen(): void {

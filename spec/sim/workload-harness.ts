@@ -91,6 +91,7 @@ export async function runWorkload(
     nodes: members,
     source,
     machines: members + 1,
+    hasTinyPages: seed % 3 !== 0,
     directives: {
       ...{ partitions: '8', quorum },
       ...(!hasHints && { 'hint-quota-bytes': '0' }),

@@ -22,6 +22,7 @@ import { aclCatalogue } from '../../lib/commands/dispatch/catalogue.ts';
 import { Dispatcher } from '../../lib/commands/dispatch/dispatcher.ts';
 import { commandTable } from '../../lib/commands/dispatch/table.ts';
 import { SaveManager } from '../../lib/commands/dump-files/saves.ts';
+import { ValueTransfers } from '../../lib/commands/dump-files/value-transfers.ts';
 import type { Client, ClientUsage, TrafficCounters } from '../../lib/commands/session/clients.ts';
 import { Session } from '../../lib/commands/session/session.ts';
 import { UserRegistry } from '../../lib/commands/session/users.ts';
@@ -294,6 +295,7 @@ export class FakeNode {
       disk: {
         files,
         saves: new SaveManager(files, system),
+        transfers: new ValueTransfers(system),
         libraryNames: { atStart: [], save: noop },
       },
       metrics: {

@@ -1,6 +1,7 @@
 /** Runs the real transaction logic on a `MemoryCoordinator`, without a disk, cache or queue. */
 
 import { emptyBytes } from '../../lib/base/bytes.ts';
+import { notLoaded } from '../../lib/base/errors.ts';
 import type { MaybePromise } from '../../lib/base/maybe-promise.ts';
 import { andThen, Deferred } from '../../lib/base/maybe-promise.ts';
 import { singleNodeCounters } from '../../lib/model/causal/counter-writes.ts';
@@ -12,7 +13,6 @@ import type {
   TransactionManager,
   TransactionOptions,
 } from '../../lib/replication/transactions/transaction.ts';
-import { notLoaded } from '../../lib/replication/transactions/transaction.ts';
 import { TransactionAttempt } from '../../lib/replication/transactions/transaction-attempt.ts';
 import type {
   RecordSource,

@@ -14,6 +14,7 @@
  *     --as-one-redis FAULT                run the linearizability trial `as-one-redis-FAULT`
  */
 
+import { beyondMemoryTrials } from './beyond-memory.ts';
 import { exitWithUsageError, parseOptions } from '../support/script-options.ts';
 import { clusterClientsTrial } from './cluster-clients.ts';
 import { allFaults } from './faults/catalogue.ts';
@@ -49,7 +50,7 @@ const trials: readonly Trial[] = [
     clusterClientsTrial,
   ],
   ...[soakTrial, ...steadyStateTrials, ...jobTrials, ...linearizabilityTrials, ...strictTrials],
-  ...[...largeHashTrials, ...leaderboardTrials, ...migrationTrials],
+  ...[...beyondMemoryTrials, ...largeHashTrials, ...leaderboardTrials, ...migrationTrials],
 ];
 /** Maps former trial names to the trials that replaced them. */
 const aliases: Readonly<Record<string, string>> = {

@@ -60,6 +60,7 @@ const capabilityNames = [
   'operator-tools',
   'ordered-commit',
   'cross-group',
+  'piecewise-values',
 ] as const;
 export type Capability = (typeof capabilityNames)[number];
 

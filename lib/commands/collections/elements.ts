@@ -279,6 +279,19 @@ export function replaceWithSnapshot(
   });
 }
 
+/** Like `replaceWithSnapshot`, but fails instead of storing the elements again. */
+export function installSnapshot(
+  call: CommandContext,
+  key: Buffer,
+  { kind, dot, elements }: PreparedSnapshot,
+  event: KeyEvent,
+): void {
+  replaceWith(call, key, kind, event, (stored) => {
+    if (stored.fill(dot, elements)) return elements.size;
+    throw new RedisError('TRYAGAIN the key was replaced or flushed meanwhile; nothing was written');
+  });
+}
+
 /** `put` inserts the new elements and returns their count. */
 function replaceWith(
   call: CommandContext,

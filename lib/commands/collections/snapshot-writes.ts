@@ -4,10 +4,11 @@
  * previous value with the snapshot.
  */
 
+import { noop } from '../../base/maybe-promise.ts';
 import { runTimeSliced } from '../../base/runtime/time-slicing.ts';
 import type { Dot } from '../../model/causal/version-vector.ts';
-import type { ChunkWriter } from '../../model/collections/chunks.ts';
 import type { Elements } from '../../model/collections/elements.ts';
+import type { CopyDestination } from '../../model/collections/elements-copy.ts';
 import { buildChunkedCollection } from '../../model/collections/elements-copy.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import type { DatabaseKey, Transaction } from '../../replication/transactions/transaction.ts';
@@ -25,6 +26,23 @@ export function shouldUseSnapshot(count: number): boolean {
   return count > maxUnchunkedElements;
 }
 
+/** Up to this many elements, a synchronous copy is faster than a second snapshot attempt. */
+const maxSyncCopyElements = 10_000;
+/**
+ * Limits the snapshot attempts when the source changes so fast that each copy is stale before it
+ * completes.
+ */
+const maxAttempts = 3;
+
+/**
+ * A source that the transaction itself created gets fewer attempts. It is usually recreated on
+ * every retry, which invalidates the snapshot.
+ */
+export function snapshotAttemptsFor({ size, isNewGeneration }: KeyElements): number {
+  if (size <= maxSyncCopyElements) return isNewGeneration ? 0 : 1;
+  return isNewGeneration ? 1 : maxAttempts;
+}
+
 /** Synchronously writes the elements as a snapshot into `target`, which must be empty. */
 export function writeSnapshotSync(
   txn: Transaction,
@@ -33,7 +51,7 @@ export function writeSnapshotSync(
   elements: Iterable<readonly [name: string, value: string]>,
 ): void {
   const destination = target.newDestination();
-  for (const _ of buildChunkedCollection(elements, { ...destination, order: undefined }))
+  for (const _ of buildChunkedCollection(elements, { ...destination, attach: noop }))
     txn.heartbeat();
   const snapshot = target.newSnapshotId();
   txn.storeChunks(db, key, { snapshot, first: 0, chunks: destination.chunks.take() });
@@ -65,18 +83,18 @@ export async function prepareSnapshot(
     call,
     to,
     dot,
-    destination.chunks,
+    destination,
     buildChunkedCollection(elements, destination),
   );
   return { kind: target.kind, dot, elements: destination.into };
 }
 
-/** Runs `steps` to completion in time slices and stores the chunks that they add to `writer`. */
+/** Runs `steps` to completion in time slices and stores the chunks that they add to `destination`. */
 export async function storeSnapshotChunks(
   { deps, session }: CommandContext,
   { db, key }: DatabaseKey,
   snapshot: Dot,
-  writer: ChunkWriter,
+  { chunks: writer, whenReadable }: CopyDestination,
   steps: Iterator<void>,
 ): Promise<void> {
   const { transactions } = deps.keyspace;
@@ -84,15 +102,20 @@ export async function storeSnapshotChunks(
   const { w } = session;
   let first = 0;
   let isDone = false;
+  let readable: PromiseLike<void> | undefined;
   function* untilFull(): Generator<void> {
     while (!isDone && writer.readyCount < chunksPerMessage) {
+      readable = whenReadable();
+      if (readable !== undefined) return;
       isDone = steps.next().done === true;
       yield;
     }
   }
   while (!isDone) {
     await runTimeSliced(untilFull(), system);
+    if (readable !== undefined) await readable;
     const chunks = writer.take();
+    if (chunks.length === 0) continue;
     await transactions.run({ keys: [], w }, (txn) =>
       txn.storeChunks(db, key, { snapshot, first, chunks }),
     );

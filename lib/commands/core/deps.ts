@@ -26,6 +26,7 @@ import type { TransactionManager } from '../../replication/transactions/transact
 import type { UnackedPops } from '../../replication/transactions/unacked-pops.ts';
 import type { DataFiles } from '../../storage/engine/storage.ts';
 import type { SaveManager } from '../dump-files/saves.ts';
+import type { ValueTransfers } from '../dump-files/value-transfers.ts';
 import type { LibraryNameStore } from '../script-cache/function-cache.ts';
 import type { Clients, TrafficCounters } from '../session/clients.ts';
 import type { Session } from '../session/session.ts';
@@ -190,6 +191,7 @@ export interface DiskDeps {
     'names' | 'readChunks' | 'create' | 'rename' | 'remove' | 'freeBytes'
   >;
   readonly saves: SaveManager;
+  readonly transfers: ValueTransfers;
   readonly libraryNames: LibraryNameStore;
 }
 

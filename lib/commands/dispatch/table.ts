@@ -11,6 +11,8 @@ import type { Command } from '../core/command.ts';
 import { isEmptyCommand } from '../dump/dataset.ts';
 import { dumpCommands } from '../dump/dump-commands.ts';
 import { loadCommand } from '../dump/loading.ts';
+import { piecewiseDumpCommand } from '../dump/piecewise-dump.ts';
+import { piecewiseRestoreCommand } from '../dump/piecewise-restore.ts';
 import { savingCommands } from '../dump/saving.ts';
 import { shutdownCommand } from '../dump/shutdown.ts';
 import { syncCommands } from '../dump/sync.ts';
@@ -69,5 +71,7 @@ export const commandTable: readonly Command[] = [
   ...dynCommands,
   loadCommand,
   uploadCommand,
+  piecewiseDumpCommand,
+  piecewiseRestoreCommand,
   isEmptyCommand,
 ];

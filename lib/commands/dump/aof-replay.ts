@@ -6,6 +6,7 @@
  * failed can be repeated without applying an INCR twice.
  */
 
+import { assert } from '../../base/assert.ts';
 import { errorPrefix } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
@@ -112,6 +113,7 @@ class Replay {
     else if ('library' in part)
       await this.#send(0, buildRequest('function', 'restore', part.library), part);
     else {
+      assert(!('piece' in part), 'a replay must not split values');
       const dump =
         'dump' in part ? part.dump : this.#keyspace.placeholderDump(part.unsupportedType);
       await this.#send(

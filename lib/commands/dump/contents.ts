@@ -3,6 +3,8 @@
 import { assignListPositions } from '../../model/collections/list-positions.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import { decodeScore, encodeScore } from '../../model/collections/scores.ts';
+import type { StreamTrailer } from '../../redis/rdb/streams.ts';
+import type { RdbElements } from '../../redis/rdb/value.ts';
 import {
   type RdbCollection,
   type RdbGroup,
@@ -32,37 +34,40 @@ import {
 } from '../stream/stream-format.ts';
 
 export function toRdbCollection(call: CommandContext, elements: KeyElements): RdbCollection {
-  const pairs = ({ name, value }: Element): [string, string] => [name, value];
-  switch (elements.kind) {
+  const { kind } = elements;
+  if (kind === 'stream') {
+    const stream = new Stream(elements);
+    return {
+      type: kind,
+      entries: collectWithHeartbeats(call, stream.range()),
+      ...streamTrailer(stream),
+    };
+  }
+  if (kind === 'hash' || kind === 'set') return toRdbElements(kind, [...elements]);
+  const ranked = elements.ranked(kind === 'list' ? 'name' : 'value');
+  return toRdbElements(kind, collectWithHeartbeats(call, ranked.range()));
+}
+
+export function toRdbElements(
+  type: RdbElements['type'],
+  elements: readonly Element[],
+): RdbElements {
+  switch (type) {
     case 'hash':
-      return { type: 'hash', fields: [...elements].map(pairs) };
+      return { type, fields: elements.map(({ name, value }) => [name, value]) };
     case 'set':
-      return { type: 'set', members: [...elements].map(({ name }) => name) };
-    case 'list': {
-      const items = mapWithHeartbeats(call, elements.ranked('name').range(), ({ value }) => value);
-      return { type: 'list', items };
-    }
-    case 'sortedSet': {
-      const members = elements.ranked('value').range();
-      return {
-        type: 'sortedSet',
-        members: mapWithHeartbeats(call, members, ({ name, value }) => [name, decodeScore(value)]),
-      };
-    }
-    case 'stream':
-      return { type: 'stream', ...streamContents(call, new Stream(elements)) };
+      return { type, members: elements.map(({ name }) => name) };
+    case 'list':
+      return { type, items: elements.map(({ value }) => value) };
+    case 'sortedSet':
+      return { type, members: elements.map(({ name, value }) => [name, decodeScore(value)]) };
   }
 }
 
-function streamContents(call: CommandContext, stream: Stream): RdbStream {
-  const { stats } = stream;
-  return {
-    entries: collectWithHeartbeats(call, stream.range()),
-    lastId: stats.lastId,
-    maxDeletedId: stats.maxDeletedId,
-    entriesAdded: stats.entriesAdded,
-    groups: listConsumerGroups(stream).map((group) => groupContents(stream, group)),
-  };
+export function streamTrailer(stream: Stream): StreamTrailer {
+  const { entriesAdded, lastId, maxDeletedId } = stream.stats;
+  const groups = listConsumerGroups(stream).map((group) => groupContents(stream, group));
+  return { lastId, maxDeletedId, entriesAdded, groups };
 }
 
 /**
@@ -92,7 +97,17 @@ export interface CollectionContents {
   readonly elements: readonly (readonly [name: string, value: string])[];
 }
 
-export function fromRdbCollection(call: CommandContext, value: RdbCollection): CollectionContents {
+/** The list items or stream entries in earlier pieces of a value, and when the first one arrived. */
+export interface PrecedingPieces {
+  readonly count: number;
+  readonly sinceMs: number;
+}
+
+export function fromRdbCollection(
+  call: CommandContext,
+  value: RdbCollection,
+  preceding?: PrecedingPieces,
+): CollectionContents {
   const mark = listTiebreakers(call);
   const kind = value.type;
   switch (value.type) {
@@ -105,7 +120,12 @@ export function fromRdbCollection(call: CommandContext, value: RdbCollection): C
         kind,
         elements: collectWithHeartbeats(
           call,
-          assignListPositions(value.items, wallMsOf(call), mark),
+          assignListPositions(
+            value.items,
+            preceding?.sinceMs ?? wallMsOf(call),
+            mark,
+            preceding?.count,
+          ),
         ),
       };
     case 'sortedSet':
@@ -117,13 +137,17 @@ export function fromRdbCollection(call: CommandContext, value: RdbCollection): C
         ]),
       };
     case 'stream':
-      return { kind, elements: streamElements(call, value) };
+      return { kind, elements: streamElements(call, value, preceding?.count ?? 0) };
   }
 }
 
-function streamElements(call: CommandContext, stream: RdbStream): CollectionContents['elements'] {
+function streamElements(
+  call: CommandContext,
+  stream: RdbStream,
+  preceding: number,
+): CollectionContents['elements'] {
   const { entries, lastId, maxDeletedId, entriesAdded, groups } = stream;
-  const removed = entriesAdded - entries.length;
+  const removed = Math.max(0, entriesAdded - entries.length - preceding);
   return [
     [streamMetadataName, encodeStreamMetadata({ lastId, maxDeletedId, removed })],
     ...mapWithHeartbeats(

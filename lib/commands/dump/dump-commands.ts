@@ -43,9 +43,9 @@ import { atomicHandler, currentTransaction } from '../transactions/atomic-handle
 import { noCommonOwnerError, throwCrossShardError } from '../transactions/cross-shard.ts';
 import { fromRdbCollection, toRdbCollection } from './contents.ts';
 
-const restoreEvent: KeyEvent = { letter: 'g', name: 'restore' };
-const busyKey = 'BUSYKEY Target key name already exists.';
-const badData = 'ERR Bad data format';
+export const restoreEvent: KeyEvent = { letter: 'g', name: 'restore' };
+export const busyKey = 'BUSYKEY Target key name already exists.';
+export const badData = 'ERR Bad data format';
 
 /**
  * Runs the handler in a transaction if possible. If members are too old or no owner is reachable,
@@ -121,7 +121,7 @@ const restore: Handler = (call, args) => {
 };
 
 /** Returns the absolute expiry time in milliseconds, or 0 for no expiry. */
-function parseExpiry(call: CommandContext, text: Buffer, isAbsolute: boolean): number {
+export function parseExpiry(call: CommandContext, text: Buffer, isAbsolute: boolean): number {
   const ttl = parseInt64Argument(text, notAnInteger);
   if (ttl < 0n) throw new RedisError('ERR Invalid TTL value, must be >= 0');
   if (ttl === 0n) return 0;
@@ -129,7 +129,7 @@ function parseExpiry(call: CommandContext, text: Buffer, isAbsolute: boolean): n
   return parseExpiryAllowingPast({ form, text }, wallMsOf(call), 'restore');
 }
 
-function decodePayload({ deps }: CommandContext, payload: Buffer): RdbValue {
+export function decodePayload({ deps }: CommandContext, payload: Buffer): RdbValue {
   if (!isValidDump(payload)) throw new RedisError('ERR DUMP payload version or checksum are wrong');
   try {
     return decodeDump(payload, deps.health.heartbeat);

@@ -5,7 +5,7 @@ import { expiryTimeMs } from '../../base/runtime/expiry-time.ts';
 import { sleepFor } from '../../base/runtime/interfaces.ts';
 import { isExpired } from '../../model/causal/visibility.ts';
 import { decodeLibraryDump } from '../../redis/rdb/dump.ts';
-import type { DumpedKey, UnsupportedKey } from '../../redis/rdb/dump-file.ts';
+import type { DumpedKey, KeyPiece, UnsupportedKey } from '../../redis/rdb/dump-file.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
 import type { CommandContext } from '../core/command.ts';
 import type { CommandDeps, LoadProgress } from '../core/deps.ts';
@@ -46,7 +46,7 @@ export async function checkDump(
   for await (const part of parts) {
     if ('args' in part) return 'needs replay';
     if ('library' in part) checkLibrary(call, part.library);
-    if (!('key' in part)) continue;
+    if (!('key' in part) || ('piece' in part && !part.isLast)) continue;
     keys += 1;
     if (hasExpired(deps, part.expireAtMs)) continue;
     if (part.db >= deps.settings.number('databases')) {
@@ -54,7 +54,7 @@ export async function checkDump(
         `the file has keys in database ${part.db}: increase the databases setting`,
       );
     }
-    if ('dump' in part) continue;
+    if (!('unsupportedType' in part)) continue;
     unsupported += 1;
     if (unsupported <= maxNamedKeys) named.push(describeKey(part));
   }
@@ -87,6 +87,8 @@ export interface KeyLoaderOptions {
   readonly progress: LoadProgress;
   /** Runs a batch of RESTOREs and returns the reply of each. The default retries briefly. */
   readonly restore?: (db: number, requests: readonly Args[]) => Promise<readonly Reply[]>;
+  /** Awaited before each piece of a large collection is written. */
+  readonly beforePiece?: () => Promise<void>;
 }
 
 interface Batch {
@@ -112,6 +114,8 @@ export class KeyLoader {
   readonly #inFlight = new Set<Promise<void>>();
   #inFlightBytes = 0;
   #failure: unknown;
+  /** The DYN.RESTORE cursor of the large collection that is being loaded. */
+  #cursor = '0';
   readonly #skipped = { existing: 0, expired: 0, unsupported: 0 };
   readonly #ignored = new Set<string>();
 
@@ -143,6 +147,7 @@ export class KeyLoader {
       this.#ignored.add(part.ignored);
       return undefined;
     }
+    if ('piece' in part) return this.#addPiece(part);
     if (hasExpired(deps, part.expireAtMs)) this.#skipped.expired += 1;
     else if ('dump' in part) return this.#addKey(part);
     else {
@@ -160,6 +165,29 @@ export class KeyLoader {
     throwIfFailed(
       await runInternal(this.#call, 0, buildRequest('function', 'restore', dump, policy)),
     );
+  }
+
+  async #addPiece({ db, key, expireAtMs, piece, isFirst, isLast }: KeyPiece): Promise<void> {
+    const { beforePiece, progress, replaces } = this.#options;
+    if (isLast) progress.processedKeys += 1;
+    if (hasExpired(this.#call.deps, expireAtMs)) {
+      if (isLast) this.#skipped.expired += 1;
+      return;
+    }
+    const ending = isLast ? ['end', expireAtMs, ...(replaces ? ['replace'] : [])] : [];
+    const request = buildRequest(
+      'dyn.restore',
+      key,
+      isFirst ? '0' : this.#cursor,
+      piece,
+      ...ending,
+    );
+    await beforePiece?.();
+    const reply = await this.#runWithRetries(db, request);
+    throwIfFailed(reply);
+    if (!isLast) this.#cursor = String(reply);
+    else if (reply instanceof ErrorReply) this.#skipped.existing += 1;
+    else this.stored += 1;
   }
 
   #addKey({ db, key, expireAtMs, dump }: DumpedKey): Promise<void> | undefined {
@@ -226,15 +254,20 @@ export class KeyLoader {
    * a key and retry.
    */
   async #restoreOne(db: number, request: Args): Promise<Reply> {
+    const reply = await this.#runWithRetries(db, request);
+    if (!isCorrupt(reply) || !this.#options.replaces) return reply;
+    await runInternal(this.#call, db, buildRequest('del', ...request.slice(1, 2)));
+    return runInternal(this.#call, db, request);
+  }
+
+  async #runWithRetries(db: number, request: Args): Promise<Reply> {
     let reply = await runInternal(this.#call, db, request);
     for (const delayMs of retryDelaysMs) {
       if (!(reply instanceof ErrorReply && reply.code === 'unavailable')) break;
       await sleepFor(this.#call.deps.system.timers, delayMs);
       reply = await runInternal(this.#call, db, request);
     }
-    if (!isCorrupt(reply) || !this.#options.replaces) return reply;
-    await runInternal(this.#call, db, buildRequest('del', ...request.slice(1, 2)));
-    return runInternal(this.#call, db, request);
+    return reply;
   }
 }
 

@@ -95,7 +95,8 @@ async function loadSource(
     });
     return loader.stored;
   };
-  return loadParts(() => readSource(deps, source));
+  const splitsValues = deps.cluster.members.allSupport('piecewise-values');
+  return loadParts(() => readSource(deps, source, splitsValues));
 }
 
 export const loadCommand: Command = {

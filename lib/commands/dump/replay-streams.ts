@@ -58,7 +58,7 @@ function thenTrim(handler: Handler): Handler {
       const stream = openStream(call, argument(args, 1));
       const count =
         policy === 'keepref'
-          ? trimStream(stream, trimming, call.deps.settings)
+          ? trimStream(call, argument(args, 1), stream, trimming)
           : trimByPolicy(stream, trimming, policy);
       return typeof reply === 'number' ? count : reply;
     });

@@ -9,14 +9,18 @@ import { assert } from '../../base/assert.ts';
 import { RedisError } from '../../base/errors.ts';
 import { andThen } from '../../base/maybe-promise.ts';
 import { yieldToEventLoop } from '../../base/runtime/time-slicing.ts';
-import { type DumpedKey, DumpFileWriter } from '../../redis/rdb/dump-file.ts';
+import { dumpFooterBytes } from '../../redis/rdb/dump.ts';
+import { DumpFileWriter } from '../../redis/rdb/dump-file.ts';
 import { ErrorReply, ok, type Reply, SimpleString } from '../../redis/resp/reply.ts';
 import { maxScanPageKeys } from '../../replication/coordinator/common/coordinator.ts';
 import type { Command, CommandContext, CommandEntry, Handler } from '../core/command.ts';
 import { msToSeconds } from '../dump-files/saves.ts';
 import { OptionReader } from '../protocol/arguments.ts';
 import { rediscoverLibraries } from '../scripting/libraries.ts';
+import { runInternal } from './internal-batch.ts';
 import { createInternalContext, withNewSession } from './internal-context.ts';
+import { finalCursor } from './piecewise-dump.ts';
+import { buildRequest } from './replay-table.ts';
 
 /**
  * Limits on each batch of keys read. The size of a batch in bytes is estimated from the previous
@@ -168,9 +172,12 @@ async function* serializeDatabase(
       const reads = groupByCoordinator(call, db, keys).map((group) =>
         read(withNewSession(call, db), group),
       );
-      const pieces = (await Promise.all(reads)).flat().map((key) => writer.key({ db, ...key }));
-      yield* pieces;
-      const bytes = pieces.reduce((sum, { length }) => sum + length, 1);
+      let bytes = 1;
+      for (const first of (await Promise.all(reads)).flat()) {
+        bytes += first.key.length + first.bytes.length;
+        if (first.cursor === finalCursor) yield writer.beginKey({ db, ...first }, first.bytes);
+        else yield* serializeLargeKey(call, db, first, writer);
+      }
       from += keys.length;
       count = Math.ceil(
         Math.min(maxBatchKeys, 2 * count, (targetBatchBytes * keys.length) / bytes),
@@ -179,6 +186,39 @@ async function* serializeDatabase(
     }
     cursor = page.cursor;
   } while (cursor !== 0n);
+}
+
+/** A piece of a DUMP payload without its footer. `cursor` is that of the next piece. */
+interface Piece {
+  readonly key: Buffer;
+  readonly cursor: string;
+  readonly bytes: Buffer;
+  readonly expireAtMs: number;
+}
+
+async function* serializeLargeKey(
+  call: CommandContext,
+  db: number,
+  { key, cursor: firstCursor }: Piece,
+  writer: DumpFileWriter,
+): AsyncGenerator<Buffer> {
+  const read = async (cursor: string): Promise<Piece | undefined> =>
+    toPiece(key, await runInternal(call, db, buildRequest('dyn.dump', key, cursor)));
+  let piece = await read(firstCursor);
+  if (piece !== undefined) yield writer.beginKey({ db, ...piece }, piece.bytes);
+  while (piece !== undefined && piece.cursor !== finalCursor) {
+    piece = await read(piece.cursor);
+    assert(piece !== undefined, 'a dump that has begun must outlive its key');
+    yield writer.continueKey(piece.bytes);
+  }
+}
+
+/** Interprets a reply of DYN.DUMP. Returns undefined if the key does not exist. */
+function toPiece(key: Buffer, reply: Reply | undefined): Piece | undefined {
+  if (reply === null) return undefined;
+  const [cursor, bytes, expireAtMs]: readonly Reply[] = Array.isArray(reply) ? reply : [];
+  if (!Buffer.isBuffer(bytes)) throw toError(reply);
+  return { key, cursor: String(cursor), bytes, expireAtMs: Number(expireAtMs) };
 }
 
 /**
@@ -200,26 +240,39 @@ function groupByCoordinator(
   return [...groups.values()];
 }
 
-/**
- * Reads the serialized value and expiry of each key in one transaction. Keys deleted since the scan
- * are omitted.
- */
-async function read(
-  call: CommandContext,
-  keys: readonly Buffer[],
-): Promise<readonly Omit<DumpedKey, 'db'>[]> {
-  const readCommands = [commandOf(call, 'dump'), commandOf(call, 'pexpiretime')];
-  call.session.queue = keys.flatMap((key) =>
-    readCommands.map((entry) => ({ entry, args: [Buffer.from(entry.name), key] })),
+/** Reads the first piece of each key in one transaction. Keys deleted since the scan are omitted. */
+async function read(call: CommandContext, keys: readonly Buffer[]): Promise<readonly Piece[]> {
+  if (!call.deps.cluster.members.allSupport('piecewise-values')) return readWhole(call, keys);
+  const replies = await exec(
+    call,
+    keys.map((key) => buildRequest('dyn.dump', key, finalCursor)),
   );
+  return keys.flatMap((key, at) => toPiece(key, replies[at]) ?? []);
+}
+
+async function exec(
+  call: CommandContext,
+  requests: readonly (readonly Buffer[])[],
+): Promise<readonly Reply[]> {
+  call.session.queue = requests.map((args) => ({ entry: commandOf(call, String(args[0])), args }));
   const replies = await commandOf(call, 'exec').run(call, []);
   if (!Array.isArray(replies)) throw toError(replies);
+  return replies;
+}
+
+/** For a ring with members that lack DYN.DUMP. */
+async function readWhole(call: CommandContext, keys: readonly Buffer[]): Promise<readonly Piece[]> {
+  const replies = await exec(
+    call,
+    keys.flatMap((key) => [buildRequest('dump', key), buildRequest('pexpiretime', key)]),
+  );
   return keys.flatMap((key, at) => {
     const [dump, expireAtMs] = replies.slice(2 * at, 2 * at + 2);
     if (dump === null || expireAtMs === missingKeyExpiry) return [];
     if (!Buffer.isBuffer(dump)) throw toError(dump);
     if (expireAtMs instanceof ErrorReply) throw toError(expireAtMs);
-    return [{ key, dump, expireAtMs: Math.max(0, Number(expireAtMs)) }];
+    const bytes = dump.subarray(0, -dumpFooterBytes);
+    return [{ key, cursor: finalCursor, bytes, expireAtMs: Math.max(0, Number(expireAtMs)) }];
   });
 }
 

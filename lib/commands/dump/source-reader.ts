@@ -3,7 +3,7 @@
 import { CodecError } from '../../base/byte-reader.ts';
 import { StoreError } from '../../base/errors.ts';
 import { AofReader, type LoggedCommand, startsCommandLog } from '../../redis/rdb/aof-reader.ts';
-import { DumpFileReader, type DumpPart } from '../../redis/rdb/dump-file.ts';
+import { DumpFileReader, type DumpPart, defaultSplitBytes } from '../../redis/rdb/dump-file.ts';
 import type { CommandDeps } from '../core/deps.ts';
 import { isTemporaryFile } from './temporary-file.ts';
 
@@ -25,9 +25,11 @@ export type SourcePart = DumpPart | SourceCommand;
 /** Small enough that parsing one piece does not stall other clients. */
 const pieceBytes = 256 * 1024;
 
+/** With `splitsValues`, a large collection arrives in pieces. */
 export async function* readSource(
   { disk, settings }: Pick<CommandDeps, 'disk' | 'settings'>,
   { format, paths }: Source,
+  splitsValues = false,
 ): AsyncGenerator<SourcePart> {
   for (const path of paths) {
     // A crash can truncate an AOF in dir, but a file that was sent here must be whole.
@@ -35,7 +37,7 @@ export async function* readSource(
       path === paths.at(-1) &&
       !isTemporaryFile(path) &&
       settings.number('aof-load-truncated') === 1;
-    const parser = new FileParser(path, format);
+    const parser = new FileParser(path, format, splitsValues ? defaultSplitBytes : undefined);
     try {
       for await (const piece of disk.files.readChunks(path, pieceBytes)) yield* parser.take(piece);
       yield* parser.finish(mayBeTruncated);
@@ -56,18 +58,21 @@ export function fileError(path: string, error: unknown): unknown {
 class FileParser {
   readonly #path: string;
   readonly #format: Source['format'];
+  readonly #splitBytes: number | undefined;
   #dump: DumpFileReader | undefined;
   #log: AofReader | undefined;
   #bytes = 0;
   #trailingBytes = 0;
 
-  constructor(path: string, format: Source['format']) {
+  constructor(path: string, format: Source['format'], splitBytes: number | undefined) {
+    this.#splitBytes = splitBytes;
     this.#path = path;
     this.#format = format;
   }
 
   *take(piece: Buffer): Generator<SourcePart> {
-    if (this.#bytes === 0 && !startsCommandLog(piece)) this.#dump = new DumpFileReader();
+    if (this.#bytes === 0 && !startsCommandLog(piece))
+      this.#dump = new DumpFileReader(this.#splitBytes);
     this.#bytes += piece.length;
     if (this.#dump === undefined) yield* this.#commands(piece);
     else yield* this.#dump.take(piece);

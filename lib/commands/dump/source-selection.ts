@@ -67,7 +67,7 @@ async function onlyDump(deps: SourceDeps, dump: string): Promise<Source> {
 }
 
 async function isEmpty(deps: SourceDeps, source: Source): Promise<boolean> {
-  for await (const part of readSource(deps, source)) if (!('ignored' in part)) return false;
+  for await (const part of readSource(deps, source, true)) if (!('ignored' in part)) return false;
   return true;
 }
 

@@ -10,7 +10,11 @@ import type { KeyElements } from '../../replication/transactions/key-elements.ts
 import { type DatabaseKey, databaseKeyId } from '../../replication/transactions/transaction.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
 import { copyElementsSync, elementsToCopy, fillCollection } from '../collections/elements.ts';
-import { shouldUseSnapshot, storeSnapshotChunks } from '../collections/snapshot-writes.ts';
+import {
+  shouldUseSnapshot,
+  snapshotAttemptsFor,
+  storeSnapshotChunks,
+} from '../collections/snapshot-writes.ts';
 import type { CommandContext } from '../core/command.ts';
 import { notifyKeyChanged, recordWriteForWait } from '../keyspace/key-effects.ts';
 import { type KeyEvent, keyEvents } from '../notifications/notifier.ts';
@@ -54,23 +58,6 @@ export function copyElements(call: CommandContext, request: CopyRequest): MaybeP
   });
 }
 
-/** Up to this many elements, a synchronous copy is faster than a second snapshot attempt. */
-const maxSyncCopyElements = 10_000;
-/**
- * Limits the snapshot attempts when the source changes so fast that each copy is stale before it
- * completes.
- */
-const maxAttempts = 3;
-
-/**
- * A source that the transaction itself created gets fewer attempts. It is usually recreated on
- * every retry, which invalidates the snapshot.
- */
-function attemptsFor({ size, isNewGeneration }: KeyElements): number {
-  if (size <= maxSyncCopyElements) return isNewGeneration ? 0 : 1;
-  return isNewGeneration ? 1 : maxAttempts;
-}
-
 /**
  * Copies the source as a snapshot without blocking other clients. Returns false if no attempt
  * produced a usable copy.
@@ -83,12 +70,16 @@ function copyAsSnapshot(
 ): boolean {
   const txn = currentTransaction(call);
   const name = `copy of ${databaseKeyId(from.db, from.key)} to ${databaseKeyId(to.db, to.key)}`;
-  for (let left = shouldUseSnapshot(source.size) ? attemptsFor(source) : 0; left > 0; left -= 1) {
+  for (
+    let left = shouldUseSnapshot(source.size) ? snapshotAttemptsFor(source) : 0;
+    left > 0;
+    left -= 1
+  ) {
     const { copy, fill } = txn.memoize(name, async () => {
       const fill = target.newSnapshotId();
       const copy = source.copyFor(target);
       const { destination } = copy.elements;
-      await storeSnapshotChunks(call, to, fill, destination.chunks, copy.elements.run());
+      await storeSnapshotChunks(call, to, fill, destination, copy.elements.run());
       return { copy, fill };
     });
     // Keep the copy open until commit, because the source may change before a retry of the

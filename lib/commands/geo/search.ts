@@ -53,8 +53,7 @@ function membersWithin(
   limit: number,
 ): Match[] {
   const ranked = members.ranked('value');
-  const rankOf = (score: number): number =>
-    ranked.rankOf({ name: '', value: encodeScore(score), hash: 0 });
+  const rankOf = (score: number): number => ranked.rankOf({ name: '', value: encodeScore(score) });
   const found: Match[] = [];
   const searched = new Set<number>();
   for (const cell of coveringCells(shape)) {

@@ -14,6 +14,7 @@ import {
 } from '../../model/strings/long-double.ts';
 import { Bulk, MapReply, ok, PairsReply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
+import { removeNamed } from '../collections/bulk-removal.ts';
 import {
   collectionReader,
   collectionScanHandler,
@@ -95,8 +96,10 @@ const hgetall: ElementsHandler = (fields, call) =>
   new MapReply(mapWithHeartbeats(call, fields, fieldReply));
 
 const hdel: ElementsHandler = (fields, call, args) => {
-  let deleted = 0;
-  for (const name of elementNamesFrom(args, 2)) if (fields.delete(name) !== undefined) deleted += 1;
+  const deleted = removeNamed(
+    { call, key: argument(args, 1), elements: fields },
+    elementNamesFrom(args, 2),
+  );
   if (deleted > 0) notifyCollectionChanged(call, argument(args, 1), hashEvent('hdel'), fields);
   return deleted;
 };

@@ -82,6 +82,7 @@ export class Applier {
         name: 'loading the snapshot',
         replaces: true,
         progress,
+        beforePiece: () => this.#confirm(),
         restore: (db, requests) =>
           this.#confirm()
             .then(() => this.#writer.restore(db, requests))
@@ -121,7 +122,9 @@ export class Applier {
   }
 
   async *#read({ name }: TemporaryFile): AsyncGenerator<SourcePart> {
-    for await (const part of readSource(this.#call.deps, { format: 'rdb', paths: [name] })) {
+    const { deps } = this.#call;
+    const splitsValues = deps.cluster.members.allSupport('piecewise-values');
+    for await (const part of readSource(deps, { format: 'rdb', paths: [name] }, splitsValues)) {
       if (this.#isCancelled) throw new ImportCancelled();
       yield part;
     }

@@ -10,9 +10,9 @@
  * was written (rule: write outcomes), so it fails with UNCERTAIN.
  */
 
-import { RedisError, StoreError } from '../../base/errors.ts';
+import { NotLoadedError, RedisError, StoreError } from '../../base/errors.ts';
 import { Deferred, isPromise, type MaybePromise } from '../../base/maybe-promise.ts';
-import { NotLoadedError, type Transaction } from '../../replication/transactions/transaction.ts';
+import type { Transaction } from '../../replication/transactions/transaction.ts';
 import type { CommandContext } from '../core/command.ts';
 import type { CommandDeps } from '../core/deps.ts';
 import { largeRequestArguments } from '../metadata/command-metadata.ts';

@@ -7,7 +7,9 @@
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { positionAfter, positionBefore } from '../../model/collections/list-positions.ts';
 import type { Element } from '../../model/collections/ordering.ts';
+import type { RankSpan } from '../../model/collections/selection.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
+import { type RemovalTarget, removeElements, removeSpans } from '../collections/bulk-removal.ts';
 import { elementsAt, elementsToChange, notifyCollectionChanged } from '../collections/elements.ts';
 import type { MultiPopRequest } from '../collections/pop-request.ts';
 import { type CommandContext, listTiebreakers, wallMsOf } from '../core/command.ts';
@@ -39,7 +41,7 @@ export function pushItems(
   const nextTiebreaker = listTiebreakers(call);
   const nowMs = wallMsOf(call);
   const positionBeyond = end === 'left' ? positionBefore : positionAfter;
-  let position = items.outerName(end === 'left' ? 'first' : 'last');
+  let position = items.ranked('name').nameAt(end === 'left' ? 0 : items.size - 1);
   for (const value of values) {
     position = positionBeyond(position, nowMs, nextTiebreaker());
     items.add(position, value);
@@ -57,7 +59,7 @@ export function popItems(
 ): readonly string[] {
   const popped = peekItems(items, end, count);
   if (popped.length === 0) return [];
-  items.pop(popped, () => removeItems(items, popped));
+  items.pop(popped, () => removeItems({ call, key, elements: items }, popped));
   notifyCollectionChanged(call, key, popEvents[end], items);
   return popped.map(({ value }) => value);
 }
@@ -68,8 +70,12 @@ export function popItems(
  */
 const rewriteThreshold = 1000;
 
-export function removeItems(items: KeyElements, removed: readonly Element[]): void {
-  items.deleteAll(removed, rewriteThreshold);
+export function removeItems(target: RemovalTarget, removed: readonly Element[]): void {
+  removeElements(target, removed, rewriteThreshold);
+}
+
+export function removeItemSpans(target: RemovalTarget, spans: readonly RankSpan[]): void {
+  removeSpans(target, 'name', spans, rewriteThreshold);
 }
 
 /** Pops an item from one list and pushes it to another, which may be the same list. */

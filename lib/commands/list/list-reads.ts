@@ -1,6 +1,8 @@
 /** Read-only list commands: LRANGE, LINDEX and LPOS. */
+
 import { mapKey } from '../../base/bytes.ts';
 import type { Element } from '../../model/collections/ordering.ts';
+import { ranksOfValue } from '../../model/collections/ordering.ts';
 import { Bulk } from '../../redis/resp/reply.ts';
 import { type ElementsHandler, toBulkOrNull } from '../collections/elements.ts';
 import { mapWithHeartbeats, sliceWithHeartbeats } from '../collections/heartbeat-loops.ts';
@@ -84,7 +86,7 @@ export const lpos: ElementsHandler = (items, _, args) => {
   const { rank, count, maxItems } = parseLposOptions(args);
   const found: number[] = [];
   let skipped = 1;
-  for (const at of items.ranked('name').ranksOf(value, rank < 0, maxItems || items.size)) {
+  for (const at of ranksOfValue(items.ranked('name'), value, rank < 0, maxItems || items.size)) {
     if (skipped < Math.abs(rank)) skipped += 1;
     else if (found.push(at) === (count ?? 1)) break;
   }

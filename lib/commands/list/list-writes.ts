@@ -8,15 +8,15 @@ import {
   positionBetween,
 } from '../../model/collections/list-positions.ts';
 import type { Element } from '../../model/collections/ordering.ts';
+import { ranksOfValue } from '../../model/collections/ordering.ts';
 import { ok } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { type ElementsHandler, notifyCollectionChanged } from '../collections/elements.ts';
-import { sliceWithHeartbeats } from '../collections/heartbeat-loops.ts';
 import { type CommandContext, listTiebreakers, wallMsOf } from '../core/command.ts';
 import { listEvent } from '../notifications/notifier.ts';
 import { argument, isKeyword, parseClampedInteger } from '../protocol/arguments.ts';
 import { mayBeWatched } from '../transactions/content-stamps.ts';
-import { removeItems } from './list-operations.ts';
+import { removeItemSpans, removeItems } from './list-operations.ts';
 import { listItemAt, parseListRange } from './list-reads.ts';
 
 export const lset: ElementsHandler = (items, call, args) => {
@@ -37,7 +37,7 @@ export function isInsertBefore(args: readonly Buffer[]): boolean {
 
 export const linsert: ElementsHandler = (items, call, args) => {
   if (items.size === 0) return 0;
-  const [pivot] = items.ranked('name').ranksOf(mapKey(argument(args, 3)));
+  const [pivot] = ranksOfValue(items.ranked('name'), mapKey(argument(args, 3)));
   if (pivot === undefined) return -1;
   const position = positionAt(items, isInsertBefore(args) ? pivot : pivot + 1, call);
   items.add(position, mapKey(argument(args, 4)));
@@ -61,10 +61,10 @@ export const lrem: ElementsHandler = (items, call, args) => {
   const wanted = mapKey(argument(args, 3));
   const removed: Element[] = [];
   const ranked = items.ranked('name');
-  for (const rank of ranked.ranksOf(wanted, count < 0)) {
+  for (const rank of ranksOfValue(ranked, wanted, count < 0)) {
     if (removed.push(ranked.at(rank) as Element) === Math.abs(count)) break;
   }
-  removeItems(items, removed);
+  removeItems({ call, key: argument(args, 1), elements: items }, removed);
   if (removed.length > 0)
     notifyCollectionChanged(call, argument(args, 1), listEvent('lrem'), items);
   return removed.length;
@@ -84,10 +84,9 @@ export const ltrim: ElementsHandler = (items, call, args) => {
   const { size } = items;
   if (size === 0) return ok;
   const { from, to } = parseListRange(args, size);
-  const ranked = items.ranked('name');
-  removeItems(items, [
-    ...sliceWithHeartbeats(call, ranked, [0, from]),
-    ...sliceWithHeartbeats(call, ranked, [to, size]),
+  removeItemSpans({ call, key: argument(args, 1), elements: items }, [
+    [0, from],
+    [to, size],
   ]);
   if (items.size === size && mayBeWatched(items)) advanceVersion(items, call);
   notifyCollectionChanged(call, argument(args, 1), listEvent('ltrim'), items);

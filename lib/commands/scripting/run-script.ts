@@ -7,7 +7,7 @@
 
 import { isBytes, mapKey } from '../../base/bytes.ts';
 import { peerErrorTexts } from '../../base/error-codes.ts';
-import { notAnInteger, RedisError } from '../../base/errors.ts';
+import { notAnInteger, notLoaded, RedisError } from '../../base/errors.ts';
 import { toHashableString } from '../../base/hashable.ts';
 import type { CommandReply, ScriptFlag, ScriptReply, ScriptRun } from '../../redis/lua/host.ts';
 import { ScriptMemoryMonitor } from '../../redis/lua/memory-monitor.ts';
@@ -20,7 +20,6 @@ import {
   SimpleString,
   Verbatim,
 } from '../../redis/resp/reply.ts';
-import { notLoaded } from '../../replication/transactions/transaction.ts';
 import { logAclDenial } from '../acl/denials.ts';
 import { checkSessionPermissions, scriptDenialMessage } from '../acl/permissions.ts';
 import type { CommandEntry } from '../core/command.ts';

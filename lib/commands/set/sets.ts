@@ -4,6 +4,7 @@ import { mapKey } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { Bulk, type Reply, SetReply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
+import { removeElements, removeNamed } from '../collections/bulk-removal.ts';
 import {
   atomicOnKeys,
   collectionReader,
@@ -61,9 +62,10 @@ const sadd: ElementsHandler = (set, call, args) => {
 };
 
 const srem: ElementsHandler = (set, call, args) => {
-  let removed = 0;
-  for (const member of elementNamesFrom(args, 2))
-    if (set.delete(member) !== undefined) removed += 1;
+  const removed = removeNamed(
+    { call, key: argument(args, 1), elements: set },
+    elementNamesFrom(args, 2),
+  );
   if (removed > 0) notifyCollectionChanged(call, argument(args, 1), setEvent('srem'), set);
   return removed;
 };
@@ -88,7 +90,8 @@ function popMany(set: KeyElements, call: CommandContext, args: readonly Buffer[]
   const members = isAll
     ? orderedSetMembers(set)
     : sampleDistinct({ call, args, elements: set }, count);
-  set.pop(members, () => set.deleteAll(members, Number.POSITIVE_INFINITY));
+  const target = { call, key: argument(args, 1), elements: set };
+  set.pop(members, () => removeElements(target, members, Number.POSITIVE_INFINITY));
   notifyCollectionChanged(call, argument(args, 1), setEvent('spop'), set);
   return new SetReply(namesToBulks(members));
 }

@@ -2,16 +2,15 @@
  * Converts sorted set ranges (by rank, score or lexicographic order) to ranks. A range is parsed
  * once from its two arguments and can then be resolved against any sorted set with two searches.
  */
+
 import { mapKey } from '../../base/bytes.ts';
 import { parseDouble } from '../../base/double-text.ts';
 import { RedisError } from '../../base/errors.ts';
-import type { Element } from '../../model/collections/ordering.ts';
-import type { RankIndex } from '../../model/collections/rank-index.ts';
+import type { Element, RankIndex } from '../../model/collections/ordering.ts';
 import { encodeScore } from '../../model/collections/scores.ts';
+import type { RankSpan } from '../../model/collections/selection.ts';
 import { parseClampedInteger } from '../protocol/arguments.ts';
 
-/** The half-open range of ranks [from, to). It is empty if `to` <= `from`. */
-export type RankSpan = readonly [from: number, to: number];
 export type RangeResolver = (ranked: RankIndex) => RankSpan;
 
 export type RangeKind = 'rank' | 'score' | 'lex';
@@ -48,7 +47,7 @@ function parseScoreBound(bound: Buffer, exclusiveSide: 'before' | 'behind'): Ele
   const isExclusive = bound[0] === openBracket;
   const score = parseScore(mapKey(isExclusive ? bound.subarray(1) : bound));
   const isAfter = isExclusive === (exclusiveSide === 'behind');
-  return { name: isAfter ? afterAllNames : '', value: encodeScore(score), hash: 0 };
+  return { name: isAfter ? afterAllNames : '', value: encodeScore(score) };
 }
 
 const openBracket = 0x28;
@@ -130,5 +129,5 @@ function parseLexBound(bound: string, afterSign: '(' | '['): LexBound {
 function lexRank(ranked: RankIndex, edge: LexBound): number {
   if (edge === '-') return 0;
   if (edge === '+') return ranked.size;
-  return ranked.rankOf({ name: edge.name, value: ranked.at(0)?.value ?? '', hash: 0 });
+  return ranked.rankOf({ name: edge.name, value: ranked.at(0)?.value ?? '' });
 }

@@ -1,8 +1,10 @@
 /** ZREM, ZSCORE, ZMSCORE, ZRANK, ZRANDMEMBER and ZSCAN. */
+
 import { mapKey } from '../../base/bytes.ts';
 import { formatDouble } from '../../base/double-text.ts';
 import { decodeScore } from '../../model/collections/scores.ts';
 import { Bulk } from '../../redis/resp/reply.ts';
+import { removeNamed } from '../collections/bulk-removal.ts';
 import {
   collectionScanHandler,
   type ElementsHandler,
@@ -20,9 +22,10 @@ import { membersReply, scoreReply } from './replies.ts';
 const maxListpackEntries = 128;
 
 export const zrem: ElementsHandler = (members, call, args) => {
-  let removed = 0;
-  for (const name of elementNamesFrom(args, 2))
-    if (members.delete(name) !== undefined) removed += 1;
+  const removed = removeNamed(
+    { call, key: argument(args, 1), elements: members },
+    elementNamesFrom(args, 2),
+  );
   if (removed > 0)
     notifyCollectionChanged(call, argument(args, 1), sortedSetEvent('zrem'), members);
   return removed;
@@ -39,7 +42,7 @@ export function zrank(isReverse: boolean): ElementsHandler {
     const name = mapKey(argument(args, 2));
     const value = members.get(name);
     if (value === undefined) return null;
-    const rank = members.ranked('value').rankOf({ name, value, hash: 0 });
+    const rank = members.ranked('value').rankOf({ name, value });
     return isReverse ? members.size - 1 - rank : rank;
   };
 }

@@ -1,24 +1,24 @@
 /**
  * ZPOPMIN, ZPOPMAX and ZMPOP. The blocking variants reuse `popMembers` and `popFromFirstSortedSet`.
  */
+
 import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import type { Element } from '../../model/collections/ordering.ts';
+import type { RankSpan } from '../../model/collections/selection.ts';
 import { nullArray, type Reply } from '../../redis/resp/reply.ts';
-import type { KeyElements } from '../../replication/transactions/key-elements.ts';
+import { type RemovalTarget, removeElements, removeSpans } from '../collections/bulk-removal.ts';
 import { numkeysRewriter, popFirstNonEmptyHandler } from '../collections/cross-shard.ts';
 import {
   atomicOnFirstKey,
   elementsToChange,
   notifyCollectionChanged,
 } from '../collections/elements.ts';
-import { sliceWithHeartbeats } from '../collections/heartbeat-loops.ts';
 import { type MultiPopRequest, parseMultiPopRequest } from '../collections/pop-request.ts';
 import type { CommandContext, Handler } from '../core/command.ts';
 import { keysAfterNumkeys } from '../metadata/command-metadata.ts';
 import { sortedSetEvent } from '../notifications/notifier.ts';
 import { argument, parseIntegerInRange } from '../protocol/arguments.ts';
-import type { RankSpan } from './bounds.ts';
 import { membersReply, memberWithScore } from './replies.ts';
 
 /** The ends of a sorted set from which members can be popped. */
@@ -30,15 +30,9 @@ const popEvents = { min: sortedSetEvent('zpopmin'), max: sortedSetEvent('zpopmax
 /** Above this many members, deleting them one by one takes seconds. See `KeyElements.deleteAll`. */
 const rewriteThreshold = 50_000;
 
-/** Removes and returns the members in a range of ranks. */
-export function removeRankRange(
-  call: CommandContext,
-  members: KeyElements,
-  span: RankSpan,
-): readonly Element[] {
-  const removed = sliceWithHeartbeats(call, members.ranked('value'), span);
-  members.deleteAll(removed, rewriteThreshold);
-  return removed;
+/** Removes the members in a range of ranks, and returns their number. */
+export function removeRankRange(target: RemovalTarget, span: RankSpan): number {
+  return removeSpans(target, 'value', [span], rewriteThreshold);
 }
 
 /** Pops up to `count` members from the given end. */
@@ -52,7 +46,9 @@ export function popMembers(
   const { size } = members;
   const [from, to] = end === 'min' ? [0, count] : [size - count, size];
   const popped = members.ranked('value').slice(from, to, end === 'max');
-  members.pop(popped, () => members.deleteAll(popped, rewriteThreshold));
+  members.pop(popped, () =>
+    removeElements({ call, key, elements: members }, popped, rewriteThreshold),
+  );
   if (popped.length > 0) notifyCollectionChanged(call, key, popEvents[end], members);
   return popped;
 }

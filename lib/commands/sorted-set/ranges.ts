@@ -124,8 +124,8 @@ export function zremrange(by: RangeKind): Handler {
     const range = rangeParsers[by](argument(args, 2), argument(args, 3));
     const key = argument(args, 1);
     const members = elementsToChange(call, key, 'sortedSet');
-    const { length } = removeRankRange(call, members, range(members.ranked('value')));
-    if (length > 0) notifyCollectionChanged(call, key, sortedSetEvent(`zremrangeby${by}`), members);
-    return length;
+    const count = removeRankRange({ call, key, elements: members }, range(members.ranked('value')));
+    if (count > 0) notifyCollectionChanged(call, key, sortedSetEvent(`zremrangeby${by}`), members);
+    return count;
   });
 }

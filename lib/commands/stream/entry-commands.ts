@@ -87,7 +87,7 @@ const xadd = streamWriteHandler(parseXadd, (stream, entry, { call, key, notify }
       'ERR The stream has exhausted the last possible ID, unable to add more items',
     );
   }
-  const { cluster, settings, system } = call.deps;
+  const { cluster, system } = call.deps;
   const txn = currentTransaction(call);
   const { isSloppy } = txn;
   const writer = localWriter(call, key);
@@ -103,7 +103,7 @@ const xadd = streamWriteHandler(parseXadd, (stream, entry, { call, key, notify }
   // Without an origin, the entry never reaches a group that has already read a higher ID.
   if (!hasOrigin && cluster.isMultiNode && stream.groupCount > 0) txn.failOnStall();
   notify('xadd');
-  if (trimming !== undefined && !isSloppy && trimStream(stream, trimming, settings) > 0)
+  if (trimming !== undefined && !isSloppy && trimStream(call, key, stream, trimming) > 0)
     notify('xtrim');
   return formatStreamId(id);
 });
@@ -150,8 +150,8 @@ function parseXtrim(args: readonly Buffer[]): TrimOptions {
   return trimmingOptions.finish(true) as TrimOptions;
 }
 
-const xtrim = streamWriteHandler(parseXtrim, (stream, trimming, { call, notify }) => {
-  const count = trimStream(stream, trimming, call.deps.settings);
+const xtrim = streamWriteHandler(parseXtrim, (stream, trimming, { call, key, notify }) => {
+  const count = trimStream(call, key, stream, trimming);
   if (count > 0) notify('xtrim');
   return count;
 });

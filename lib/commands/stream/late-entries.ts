@@ -6,8 +6,7 @@
  * it has checked each group for as long as the stream stays cached.
  */
 
-import type { Element } from '../../model/collections/ordering.ts';
-import type { RankIndex } from '../../model/collections/rank-index.ts';
+import type { Element, RankIndex } from '../../model/collections/ordering.ts';
 import { type DeliveryHistory, includedUpTo, wasDelivered } from './delivery-history.ts';
 import type { Stream } from './stream.ts';
 import { entryPrefix, entryWriter, type GroupState, stripPrefix } from './stream-format.ts';
@@ -85,12 +84,11 @@ export function findLateEntries(
       : includedUpTo(history, checkpoint.history, checkpoint.id);
   if (checked >= lastId) return [];
   const late: Element[] = [];
-  for (const element of stream.entryElements({ from: checked, to: lastId })) {
-    const { name, value } = element;
+  for (const { name, value } of stream.entryPreviews({ from: checked, to: lastId })) {
     const id = stripPrefix(name, entryPrefix);
     const writer = entryWriter(value);
     if (writer !== undefined && !wasDelivered(history, writer, id)) {
-      if (late.push(element) >= limit) break;
+      if (late.push({ name, value: stream.elements.get(name) as string }) >= limit) break;
     } else if (late.length === 0) checked = id;
   }
   setCheckpoint(stream, group, history, late.length === 0 ? lastId : checked);

@@ -2,6 +2,8 @@
 
 import type { Element } from '../../model/collections/ordering.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
+import { removeSpans } from '../collections/bulk-removal.ts';
+import type { CommandContext } from '../core/command.ts';
 import { writeSilently } from '../transactions/content-stamps.ts';
 import type { EntryOrigin } from './delivery-history.ts';
 import type { StreamStats } from './group-lag.ts';
@@ -84,13 +86,13 @@ export class Stream {
 
   /** The ID of the first entry, or 0-0 if the stream is empty. */
   get firstId(): StreamId {
-    const first = this.elements.ranked('name').at(this.#rankOf(entryPrefix));
-    return first === undefined ? minStreamId : stripPrefix(first.name, entryPrefix);
+    const first = this.#nameAt(this.#rankOf(entryPrefix));
+    return first === undefined ? minStreamId : stripPrefix(first, entryPrefix);
   }
 
   /** The ID of the last entry, or 0-0 if the stream is empty. */
   get topId(): StreamId {
-    const last = this.elements.outerName('last');
+    const last = this.#nameAt(this.elements.size - 1);
     return last?.startsWith(entryPrefix) ? stripPrefix(last, entryPrefix) : minStreamId;
   }
 
@@ -110,7 +112,7 @@ export class Stream {
 
   get metadata(): StreamMetadata {
     // The metadata sorts before everything except its deltas.
-    const first = this.elements.outerName('first');
+    const first = this.#nameAt(0);
     if (first === undefined || first > streamMetadataName) return emptyStreamMetadata;
     const stored = this.#metadataAt(streamMetadataName);
     if (first === streamMetadataName) return stored;
@@ -123,7 +125,7 @@ export class Stream {
   /** WATCH ignores changes to the metadata and to consumer groups, as in Redis. */
   set metadata(metadata: StreamMetadata) {
     writeSilently(this.elements, streamMetadataName, encodeStreamMetadata(metadata));
-    if (this.elements.outerName('first') === streamMetadataName) return;
+    if (this.#nameAt(0) === streamMetadataName) return;
     for (const { name } of this.#deltas()) writeSilently(this.elements, name, undefined);
   }
 
@@ -160,6 +162,15 @@ export class Stream {
     return this.elements.range('name', this.#rankOf(entryElementName(from)), end, reverse);
   }
 
+  /** Like `entryElements`, but the values may be cut short. */
+  entryPreviews({ from, to }: StreamIdRange): Iterable<Element> {
+    return this.elements.previews(
+      'name',
+      this.#rankOf(entryElementName(from)),
+      this.#rankAfter(to),
+    );
+  }
+
   /** Returns the first `limit` entries with a higher ID, without decoding them. */
   entryElementsAfter(id: StreamId, limit: number): readonly Element[] {
     const from = this.#rankAfter(id);
@@ -167,11 +178,16 @@ export class Stream {
     return [...this.elements.range('name', from, to)];
   }
 
-  /** Returns the IDs of the `count` oldest entries. */
-  first(count: number): readonly StreamId[] {
-    const at = this.#rankOf(entryPrefix);
-    const found = this.elements.range('name', at, at + count);
-    return Array.from(found, ({ name }) => stripPrefix(name, entryPrefix));
+  /** Removes the `count` oldest entries, which must exist. */
+  trim(call: CommandContext, key: Buffer, count: number): void {
+    const { elements, topId } = this;
+    this.metadata = addMetadata(this.metadata, {
+      lastId: topId,
+      maxDeletedId: minStreamId,
+      removed: count,
+    });
+    const first = this.#rankOf(entryPrefix);
+    removeSpans({ call, key, elements }, 'name', [[first, first + count]], rewriteThreshold);
   }
 
   /**
@@ -224,8 +240,12 @@ export class Stream {
   }
 
   #rankOf(text: string, order: Order = 'name'): number {
-    if (order === 'name') return this.elements.rankOfName(text);
-    return this.elements.ranked(order).rankOf({ name: '', value: text, hash: 0 });
+    const key = order === 'name' ? { name: text, value: '' } : { name: '', value: text };
+    return this.elements.ranked(order).rankOf(key);
+  }
+
+  #nameAt(rank: number): string | undefined {
+    return this.elements.ranked('name').nameAt(rank);
   }
 
   #rankAfter(id: StreamId): number {

@@ -1,7 +1,8 @@
 /** The MAXLEN and MINID options of XADD and XTRIM, which remove a stream's oldest entries. */
+
 import { RedisError } from '../../base/errors.ts';
+import type { CommandContext } from '../core/command.ts';
 import { type OptionReader, parseClampedInteger } from '../protocol/arguments.ts';
-import type { Settings } from '../settings/settings.ts';
 import type { Stream } from './stream.ts';
 import { minStreamId, parseStreamId, type StreamId } from './stream-id.ts';
 
@@ -80,7 +81,13 @@ export class TrimOptionsParser {
  * radix tree nodes. To match it for small entries, trimming stops at a multiple of
  * `stream-node-max-entries` (100 by default), counted from the first entry ever added.
  */
-export function trimStream(stream: Stream, trimming: TrimOptions, settings: Settings): number {
+export function trimStream(
+  call: CommandContext,
+  key: Buffer,
+  stream: Stream,
+  trimming: TrimOptions,
+): number {
+  const { settings } = call.deps;
   const { maxLength, minId, isApproximate } = trimming;
   const { length } = stream;
   const step = isApproximate ? settings.number('stream-node-max-entries') || length : 1;
@@ -91,6 +98,6 @@ export function trimStream(stream: Stream, trimming: TrimOptions, settings: Sett
   const remainder = surplus < length ? (stream.metadata.removed + surplus) % step : 0;
   const count = surplus - remainder;
   if (count <= 0) return 0;
-  stream.remove(stream.first(count), false);
+  stream.trim(call, key, count);
   return count;
 }

@@ -5,14 +5,15 @@
 
 import { assert } from '../../base/assert.ts';
 import { pooledCopy } from '../../base/bytes.ts';
+import { notLoaded } from '../../base/errors.ts';
 import { isExpected, isPromise, type MaybePromise, mapResult } from '../../base/maybe-promise.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
 import type {
+  Transaction,
   TransactionOptions,
   TransactionTraits,
 } from '../../replication/transactions/transaction.ts';
-import { notLoaded, type Transaction } from '../../replication/transactions/transaction.ts';
 import type { PointLookupMode } from '../../storage/replica/point-lookup.ts';
 import type { CommandContext, CommandEntry, Handler, QueuedCommand } from '../core/command.ts';
 import type { Batch } from '../forwarding/forwarded-batch.ts';

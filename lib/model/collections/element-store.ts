@@ -1,29 +1,27 @@
-/**
- * In-memory storage for a collection's elements: a map of objects for small collections, or byte
- * slabs for large ones. `T` is a handle to a stored element.
- */
-import type { Element, ElementOrder, Ordering } from './ordering.ts';
+/** The interface shared by the two representations of a collection (elements.ts). */
+import type { Element, ElementOrder, RankIndex } from './ordering.ts';
 
-export interface ElementStore<T> extends Iterable<T> {
+export interface ElementPage {
+  /** The cursor of the next page, or 0 at the end. */
+  readonly next: number;
+  readonly page: readonly Element[];
+}
+
+export interface ElementStore extends Iterable<Element> {
   readonly size: number;
-  /** Approximate memory usage in bytes. */
-  readonly bytes: number;
-  find(name: string): T | undefined;
-  /** The value of the element with this name. */
+  /** An index that contains all elements, in any order. */
+  readonly primary: RankIndex;
+  has(name: string): boolean;
   get(name: string): string | undefined;
-  valueOf(item: T): string;
-  /** Returns the element for a handle. The returned object may be mutated by later updates. */
-  read(item: T): Element;
-  /** Adds an element whose name must not exist yet. The store may retain the object. */
-  add(element: Element): T;
-  update(item: T, value: string): void;
-  remove(item: T): void;
-  ordering(order: ElementOrder): Ordering<T>;
-  /** Returns the elements whose hashes are in [from, to). */
-  inHashRange(from: number, to: number): readonly Element[];
-  /**
-   * Returns up to `count` distinct elements, chosen uniformly at random. `randomBelow` must return
-   * a random integer in [0, limit).
-   */
-  sample(count: number, randomBelow: (limit: number) => number): readonly Element[];
+  /** Adds or replaces an element without reading its previous value. */
+  put(name: string, value: string, serial?: number): void;
+  /** Adds or replaces an element, and returns its previous value. */
+  set(name: string, value: string): string | undefined;
+  /** Removes an element without reading its value. */
+  remove(name: string): void;
+  /** Removes and returns an element. */
+  take(name: string): Element | undefined;
+  ranked(order: ElementOrder): RankIndex;
+  /** Returns about `count` elements whose name hashes are at least `from`. */
+  page(from: number, count: number): ElementPage;
 }

@@ -2,9 +2,10 @@
  * Copies a collection's elements for use under another key. The copy runs incrementally while the
  * source keeps changing, and tracks which elements changed in the meantime.
  */
+
 import type { ChunkWriter } from './chunks.ts';
 import { type Elements, maxTrackedChanges } from './elements.ts';
-import type { ElementOrder } from './ordering.ts';
+import { noSelection, type Selection, unselectedBatches } from './selection.ts';
 
 const elementsPerStep = 250;
 
@@ -13,13 +14,15 @@ const elementsPerStep = 250;
  */
 export function* buildChunkedCollection(
   elements: Iterable<readonly [name: string, value: string]>,
-  { into, chunks, order }: CopyDestination,
+  { into, chunks, attach }: CopyDestination,
 ): Generator<void> {
   let count = 0;
   for (const [name, value] of elements) {
-    into.set(name, value);
+    into.put(name, value);
     count += 1;
-    if (count % elementsPerStep === 0) yield;
+    if (count % elementsPerStep !== 0) continue;
+    attach();
+    yield;
   }
   // Encode in a second pass, because the input may contain duplicate names.
   for (const { name, value } of into) {
@@ -28,42 +31,42 @@ export function* buildChunkedCollection(
     if (count % elementsPerStep === 0) yield;
   }
   chunks.end();
-  if (order !== undefined) yield* into.buildIndex(order);
 }
 
 export interface CopyDestination {
   readonly into: Elements;
   readonly chunks: ChunkWriter;
-  /** A sort order whose index should be built in advance. */
-  readonly order: ElementOrder | undefined;
+  /** Lets the pages of `into` go to disk, once it has any. */
+  attach(): void;
+  /** Returns a promise if reading a page would fail now, which would void the copy. */
+  whenReadable(): PromiseLike<void> | undefined;
 }
 
 export class ElementsCopy {
   readonly destination: CopyDestination;
   readonly #source: Elements;
+  readonly #skipped: Selection;
   readonly #changed = new Set<string>();
 
-  constructor(source: Elements, destination: CopyDestination) {
+  constructor(source: Elements, destination: CopyDestination, skipped: Selection = noSelection) {
+    this.#skipped = skipped;
     this.#source = source;
     this.destination = destination;
   }
 
   *run(): Generator<void> {
     const source = this.#source;
-    const { into, chunks, order } = this.destination;
+    const { into, chunks, attach } = this.destination;
     source.watch(this.#changed);
-    let from = 0;
-    do {
-      const { next, page } = source.page(from, elementsPerStep);
-      for (const { name, value } of page) {
+    for (const elements of unselectedBatches(source, this.#skipped)) {
+      for (const { name, value } of elements) {
         chunks.add(name, value);
-        into.add(name, value);
+        into.put(name, value);
       }
-      from = next;
+      attach();
       yield;
-    } while (from > 0);
+    }
     chunks.end();
-    if (order !== undefined) yield* into.buildIndex(order);
   }
 
   /**

@@ -21,6 +21,7 @@ const segmentBytes = timestampBytes + 6;
 const maxNumber = 2 ** 52;
 /** Positions run ahead of the clock only if a node pushes more than 256 items per millisecond. */
 const numbersPerMs = 256;
+const maxListLength = 2 ** 36;
 /** Preferred gap between an inserted item and its neighbour. */
 const insertGap = 2 ** 20;
 
@@ -34,14 +35,17 @@ export function positionAfter(last: string | undefined, nowMs: number, nonce: nu
 
 /**
  * Assigns positions to the items of a new list, calling `nonce` once per item. They end before the
- * current time, so that a node that has not seen them still pushes beyond them.
+ * current time, so that a node that has not seen them still pushes beyond them. For a list
+ * that arrives in pieces, `preceding` is the number of earlier items.
  */
 export function* assignListPositions(
   items: readonly string[],
   nowMs: number,
   nonce: () => number,
+  preceding?: number,
 ): Generator<readonly [position: string, item: string]> {
-  let number = nowMs * numbersPerMs - items.length;
+  let number =
+    nowMs * numbersPerMs - (preceding === undefined ? items.length : maxListLength - preceding);
   for (const item of items) {
     yield [encodeSegment(number, nonce()), item];
     number += 1;

@@ -34,6 +34,7 @@ import {
 import { skipKeyMetadata, skipModule, UnsupportedValue } from './extensions.ts';
 import { RdbReader } from './rdb-reader.ts';
 import { RdbWriter } from './rdb-writer.ts';
+import { canSplit, type ValuePiece, ValueSplitter } from './value-splitter.ts';
 
 const magic = 'REDIS';
 const headerPattern = /^(?:REDIS\d|VALKEY)(\d{3})$/;
@@ -75,8 +76,12 @@ export interface UnsupportedKey extends Omit<DumpedKey, 'dump'> {
   readonly unsupportedType: string;
 }
 
+/** One of the consecutive parts of a large collection. */
+export type KeyPiece = Omit<DumpedKey, 'dump'> & ValuePiece;
+
 export type DumpPart =
   | DumpedKey
+  | KeyPiece
   | UnsupportedKey
   /** A function library, as a FUNCTION DUMP payload. */
   | { readonly library: Buffer }
@@ -110,14 +115,22 @@ export class DumpFileWriter {
     return this.#addToChecksum(dump.subarray(0, dump.length - dumpFooterBytes));
   }
 
-  key({ db, key, expireAtMs, dump }: DumpedKey): Buffer {
+  key({ dump, ...key }: DumpedKey): Buffer {
+    return this.beginKey(key, dump.subarray(0, dump.length - dumpFooterBytes));
+  }
+
+  /** `value` is a DUMP payload without its footer, or the start of one. */
+  beginKey({ db, key, expireAtMs }: Omit<DumpedKey, 'dump'>, value: Buffer): Buffer {
     const writer = new RdbWriter();
     if (db !== this.#db) writer.byte(codes.database).writeLength(db);
     this.#db = db;
     if (expireAtMs !== 0) writer.byte(codes.expiryMs).timeMs(expireAtMs);
-    writer.bytes(dump.subarray(0, 1)).string(key);
-    writer.bytes(dump.subarray(1, dump.length - dumpFooterBytes));
+    writer.bytes(value.subarray(0, 1)).string(key).bytes(value.subarray(1));
     return this.#addToChecksum(writer.finish());
+  }
+
+  continueKey(bytes: Buffer): Buffer {
+    return this.#addToChecksum(bytes);
   }
 
   end(): Buffer {
@@ -269,12 +282,16 @@ function readKey(
     if (error instanceof UnsupportedValue)
       return { db, key, expireAtMs, unsupportedType: error.type };
     if (!(error instanceof CodecError)) throw error;
-    throw new CodecError(
-      `cannot read the value of ${JSON.stringify(key.toString())}: ${error.message}`,
-    );
+    throw valueError(key, error);
   }
 }
 
+function valueError(key: Buffer, { message }: CodecError): CodecError {
+  return new CodecError(`cannot read the value of ${JSON.stringify(key.toString())}: ${message}`);
+}
+
+/** A collection that is known to be larger than this is split, if the caller allows it. */
+export const defaultSplitBytes: number = 4 * 1024 * 1024;
 /** A larger part is treated as corruption. */
 const maxPartBytes = 2 ** 30;
 
@@ -305,6 +322,15 @@ export class DumpFileReader {
   #wantedBytes = rdbHeaderBytes;
   #version: number | undefined;
   #next: KeyContext | undefined = initialContext;
+  readonly #splitBytes: number;
+  /** Set if the next part has turned out to exceed `#splitBytes`. */
+  #isLarge = false;
+  #splitting: { readonly key: Buffer; readonly splitter: ValueSplitter } | undefined;
+
+  /** By default, no value is split into pieces. */
+  constructor(splitBytes: number = Number.POSITIVE_INFINITY) {
+    this.#splitBytes = splitBytes;
+  }
 
   *take(piece: Buffer): Generator<DumpPart> {
     this.#pending.push(piece);
@@ -347,9 +373,32 @@ export class DumpFileReader {
   }
 
   #step(reader: RdbReader, next: KeyContext): Step {
+    if (this.#splitting !== undefined) return this.#readPiece(reader, next);
+    const code = this.#buffer[reader.at] ?? 0;
+    const isSharedType = code <= maxSharedType || this.#version !== valkeyVersion;
+    if (this.#isLarge && isSharedType && canSplit(code)) {
+      reader.byte();
+      this.#splitting = {
+        key: Buffer.from(reader.string()),
+        splitter: new ValueSplitter(reader, code),
+      };
+      return { next };
+    }
     if (this.#version !== undefined) return readPart(reader, next, this.#version);
     this.#version = parseVersion(reader.bytes(rdbHeaderBytes));
     return { next };
+  }
+
+  #readPiece(reader: RdbReader, next: KeyContext): Step {
+    const { key, splitter } = this.#splitting as { key: Buffer; splitter: ValueSplitter };
+    try {
+      const part = { ...next, key, ...splitter.next(reader) };
+      if (!part.isLast) return { next, part };
+      this.#splitting = undefined;
+      return { next: { ...next, expireAtMs: 0 }, part };
+    } catch (error) {
+      throw error instanceof CodecError ? valueError(key, error) : error;
+    }
   }
 
   /** Returns undefined if more input is needed. */
@@ -359,6 +408,7 @@ export class DumpFileReader {
       const part = read(reader);
       this.#crc.add(reader.since(this.#at));
       this.#at = reader.at;
+      this.#isLarge = false;
       return part;
     } catch (error) {
       if (!(error instanceof NeedMoreInput)) throw error;
@@ -367,6 +417,7 @@ export class DumpFileReader {
     if (leftBytes > maxPartBytes)
       throw new CodecError('the file contains a value larger than 1 GB');
     this.#wantedBytes = 2 * leftBytes;
+    this.#isLarge = leftBytes > this.#splitBytes;
     return undefined;
   }
 }

@@ -9,6 +9,7 @@
  * streams use the 7.0 encoding. All encodings of Redis 2.4 to 8.8 and Valkey up to 9.1 can be read,
  * except for modules, arrays and hash fields with an expiry. A malformed value raises a CodecError.
  */
+
 import { type ByteReader, CodecError } from '../../base/byte-reader.ts';
 import { mapKey } from '../../base/bytes.ts';
 import { noop } from '../../base/maybe-promise.ts';
@@ -25,7 +26,7 @@ import { readIntset, readListpack, readZiplist, readZipmap } from './packed-list
 import { RdbReader } from './rdb-reader.ts';
 import { RdbWriter } from './rdb-writer.ts';
 import { readStream, writeStream } from './streams.ts';
-import type { RdbValue } from './value.ts';
+import type { RdbElements, RdbValue } from './value.ts';
 
 /** The RDB version that Redis 7.0 writes. */
 export const writtenRdbVersion = 10;
@@ -65,29 +66,34 @@ export function finishDump(writer: RdbWriter): Buffer {
   return Buffer.concat([body, crc64Of(body)]);
 }
 
+export function valueTypeCode(type: RdbValue['type']): number {
+  return codes[type];
+}
+
 function writeValue(writer: RdbWriter, value: RdbValue): void {
+  if (value.type === 'string') writer.string(value.bytes);
+  else if (value.type === 'stream') writeStream(writer, value);
+  else {
+    const { length } =
+      'items' in value ? value.items : 'fields' in value ? value.fields : value.members;
+    writeElements(writer.writeLength(length), value);
+  }
+}
+
+/** Writes the elements without their count. */
+export function writeElements(writer: RdbWriter, value: RdbElements): void {
   switch (value.type) {
-    case 'string':
-      writer.string(value.bytes);
-      return;
     case 'list':
-      writer.writeLength(value.items.length);
       for (const item of value.items) writer.latin1String(item);
       return;
     case 'set':
-      writer.writeLength(value.members.length);
       for (const member of value.members) writer.latin1String(member);
       return;
     case 'hash':
-      writer.writeLength(value.fields.length);
       for (const [name, text] of value.fields) writer.latin1String(name).latin1String(text);
       return;
     case 'sortedSet':
-      writer.writeLength(value.members.length);
       for (const [member, score] of value.members) writer.latin1String(member).double(score);
-      return;
-    case 'stream':
-      writeStream(writer, value);
   }
 }
 

@@ -36,16 +36,38 @@ const idBytes = 16;
  */
 export type StreamEncodingVersion = 1 | 2 | 3 | 4 | 5;
 
+/** Describes the entries that precede a stream's trailer. */
+export interface StreamExtent {
+  readonly length: number;
+  readonly firstId: EntryId | undefined;
+  readonly topId: EntryId;
+}
+
+/** Everything in a stream besides its entries. */
+export type StreamTrailer = Omit<RdbStream, 'entries'>;
+
 export function readStream(reader: RdbReader, encoding: StreamEncodingVersion): RdbStream {
-  const packs = reader.count();
   const entries: Entry[] = [];
-  for (let pack = 0; pack < packs; pack += 1) {
-    const first = reader.string();
-    if (first.length !== idBytes) throw reader.error('has a stream node with an invalid ID');
-    for (const entry of decodeEntries(first, reader.string())) entries.push(entry);
-  }
+  for (let packs = reader.count(); packs > 0; packs -= 1)
+    for (const entry of readStreamPack(reader)) entries.push(entry);
+  const topId = entries.at(-1)?.id ?? lowestEntryId;
+  const extent = { length: entries.length, firstId: entries[0]?.id, topId };
+  return { entries, ...readStreamTrailer(reader, encoding, extent) };
+}
+
+export function readStreamPack(reader: RdbReader): Iterable<Entry> {
+  const first = reader.string();
+  if (first.length !== idBytes) throw reader.error('has a stream node with an invalid ID');
+  return decodeEntries(first, reader.string());
+}
+
+export function readStreamTrailer(
+  reader: RdbReader,
+  encoding: StreamEncodingVersion,
+  extent: StreamExtent,
+): StreamTrailer {
   const length = reader.length();
-  if (length !== entries.length)
+  if (length !== extent.length)
     throw reader.error('has a stream that does not match its declared length');
   const lastId = readId(reader);
   if (encoding > 1) readId(reader);
@@ -55,13 +77,13 @@ export function readStream(reader: RdbReader, encoding: StreamEncodingVersion): 
     const group = readGroup(reader, encoding);
     return encoding > 1
       ? group
-      : { ...group, entriesRead: estimateEntriesRead(group.lastId, entries, lastId) };
+      : { ...group, entriesRead: estimateEntriesRead(group.lastId, extent, lastId) };
   });
   if (encoding > 3) skipProducers(reader);
-  if ((entries.at(-1)?.id ?? lowestEntryId) > lastId || entriesAdded < length) {
+  if (extent.topId > lastId || entriesAdded < length) {
     throw reader.error('has a stream whose entries exceed its last ID or entries-added count');
   }
-  return { entries, lastId, maxDeletedId, entriesAdded, groups };
+  return { lastId, maxDeletedId, entriesAdded, groups };
 }
 
 /**
@@ -70,13 +92,12 @@ export function readStream(reader: RdbReader, encoding: StreamEncodingVersion): 
  */
 function estimateEntriesRead(
   id: EntryId,
-  entries: readonly Entry[],
+  { firstId: first, length }: StreamExtent,
   lastId: EntryId,
 ): number | undefined {
-  const first = entries[0]?.id;
   if (first === undefined || id < first) return 0;
   if (id === first) return 1;
-  return id === lastId ? entries.length : undefined;
+  return id === lastId ? length : undefined;
 }
 
 /** Skips the deduplication state of idempotent producers (XADD with IDMP). */
@@ -166,17 +187,32 @@ function readGroup(reader: RdbReader, encoding: StreamEncodingVersion): RdbGroup
 }
 
 export function writeStream(writer: RdbWriter, stream: RdbStream): void {
-  const { entries, lastId, maxDeletedId, entriesAdded, groups } = stream;
+  const { entries } = stream;
   const packs = splitIntoPacks(entries);
   writer.writeLength(packs.length);
-  for (const pack of packs) {
-    const first = pack[0]?.id ?? lowestEntryId;
-    writer.writeLength(idBytes).bytes(fromMapKey(first));
-    const bytes = encodePack(first, pack);
-    writer.writeLength(bytes.length).bytes(bytes);
-  }
-  writer.writeLength(entries.length);
-  for (const id of [lastId, entries[0]?.id ?? lowestEntryId, maxDeletedId]) writeId(writer, id);
+  for (const pack of packs) writeStreamPack(writer, pack);
+  writeStreamTrailer(writer, stream, entries.length, entries[0]?.id ?? lowestEntryId);
+}
+
+/** For a writer that must announce the number of listpacks before it has seen the entries. */
+export function entriesPerPack(averageEntryBytes: number): number {
+  return Math.min(maxPackEntries, Math.ceil(maxPackBytes / averageEntryBytes));
+}
+
+export function writeStreamPack(writer: RdbWriter, pack: readonly Entry[]): void {
+  const first = pack[0]?.id ?? lowestEntryId;
+  const bytes = encodePack(first, pack);
+  writer.writeLength(idBytes).bytes(fromMapKey(first)).writeLength(bytes.length).bytes(bytes);
+}
+
+export function writeStreamTrailer(
+  writer: RdbWriter,
+  { lastId, maxDeletedId, entriesAdded, groups }: StreamTrailer,
+  length: number,
+  firstId: EntryId,
+): void {
+  writer.writeLength(length);
+  for (const id of [lastId, firstId, maxDeletedId]) writeId(writer, id);
   writer.writeLength(entriesAdded).writeLength(groups.length);
   for (const group of groups) writeGroup(writer, group);
 }

@@ -9,12 +9,14 @@ export interface RdbString {
 
 export type RdbValue = RdbString | RdbCollection;
 
-export type RdbCollection =
+export type RdbCollection = RdbElements | ({ readonly type: 'stream' } & RdbStream);
+
+/** A collection that consists only of its elements. */
+export type RdbElements =
   | { readonly type: 'list'; readonly items: readonly string[] }
   | { readonly type: 'set'; readonly members: readonly string[] }
   | { readonly type: 'hash'; readonly fields: readonly (readonly [string, string])[] }
-  | { readonly type: 'sortedSet'; readonly members: readonly (readonly [string, number])[] }
-  | ({ readonly type: 'stream' } & RdbStream);
+  | { readonly type: 'sortedSet'; readonly members: readonly (readonly [string, number])[] };
 
 /**
  * A stream ID as 16 big-endian bytes (milliseconds, then sequence number), so string order matches

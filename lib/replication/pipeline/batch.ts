@@ -37,7 +37,6 @@ export class Batch {
   /** The highest R among the requests that read, and whether any uses the default. */
   maxR = 0;
   usesDefaultR = false;
-  usesSummaries = true;
   /** The time for expiry, if it must stay the same over several runs. */
   nowMs: number | undefined;
   /** The holder of the locks, or undefined if the batch executes without any. */
@@ -71,8 +70,7 @@ export class Batch {
     this.requests = requests;
     this.first = requests[0] as WriteRequest;
     this.deferred = undefined;
-    for (const { access, isOrdered, r, usesSummaries } of requests) {
-      this.usesSummaries &&= usesSummaries;
+    for (const { access, isOrdered, r } of requests) {
       if (access !== 'modify' && !isOrdered) continue;
       if (r === undefined) this.usesDefaultR = true;
       else this.maxR = Math.max(this.maxR, r);

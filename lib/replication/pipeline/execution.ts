@@ -1,13 +1,12 @@
 /** One run of a transaction. It holds the results until the commit has succeeded or failed. */
 
-import { RedisError } from '../../base/errors.ts';
+import { NotLoadedError, notLoaded, RedisError } from '../../base/errors.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import type { RecordStore, StagedRow } from '../../storage/replica/record-store.ts';
 import type { StagedRecord } from '../../storage/replica/staged-record.ts';
 import type { LeadershipView } from '../coordinator/common/deps.ts';
 import type { PoppedElements } from '../transactions/key-elements.ts';
 import type { UnackedPop } from '../transactions/transaction.ts';
-import { NotLoadedError, notLoaded } from '../transactions/transaction.ts';
 import type { TransactionAttempt } from '../transactions/transaction-attempt.ts';
 import type { Batch } from './batch.ts';
 import type { ExecutedTransaction } from './commit.ts';

@@ -267,9 +267,7 @@ export class Executor {
     records.keepSpeculative(txn.view);
     if (!(request instanceof TransactionRequest)) {
       // Deleting a collection may need the records of its counters.
-      const { missing, needsFullCollections } = txn.view;
-      request.recordKeys = distinctKeys([...request.recordKeys, ...missing]);
-      request.usesSummaries &&= !needsFullCollections;
+      request.recordKeys = distinctKeys([...request.recordKeys, ...txn.view.missing]);
       batch.defer(request);
       return;
     }

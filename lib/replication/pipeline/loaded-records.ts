@@ -166,21 +166,14 @@ export class LoadedRecords implements RecordSource {
   }
 
   #openLocal(recordKey: RecordKey, flushedBy?: Timestamp): StagedRecord | undefined {
-    const { ordered, usesSummaries } = this.batch;
+    const { ordered } = this.batch;
     if (ordered?.hasRows) {
       if (this.awaitsCommit(recordKey)) return undefined;
       const row = ordered.rowOf(recordKey);
-      if (row)
-        return this.#deps.replica.staging.openRow(
-          recordKey,
-          row,
-          this.nowMs,
-          flushedBy,
-          usesSummaries,
-        );
+      if (row) return this.#deps.replica.staging.openRow(recordKey, row, this.nowMs, flushedBy);
     }
     return this.#openLoaded === undefined
-      ? this.store.open(recordKey, this.nowMs, flushedBy, this.batch.usesSummaries)
+      ? this.store.open(recordKey, this.nowMs, flushedBy)
       : this.#openLoaded(recordKey, flushedBy);
   }
 

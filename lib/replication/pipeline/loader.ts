@@ -319,12 +319,12 @@ class BatchLoad implements LeafCheckListener, RequestWait {
   }
 
   #loadOptions(): LoadOptions {
-    const { requests, usesSummaries } = this.#batch;
+    const { requests } = this.#batch;
     const mode = combineLookupModes(requests, (request) =>
       request instanceof TransactionRequest ? request.options.looksUp : undefined,
     );
     const quorumRecordOf = ({ id }: RecordKey): Record | undefined => this.#known?.get(id)?.record;
-    return { canSkipLoad: mode && canSkipLoadWithQuorum(quorumRecordOf, mode), usesSummaries };
+    return { canSkipLoad: mode && canSkipLoadWithQuorum(quorumRecordOf, mode) };
   }
 
   /** Returns false if the load goes on, and true if the batch was executed or deferred. */

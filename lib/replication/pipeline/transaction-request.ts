@@ -18,8 +18,6 @@ import { WriteRequest } from './write-request.ts';
 
 /** Maximum number of keys in one transaction. */
 const maxKeys = 1_000_000;
-/** With summaries each element lookup can cost a rerun. After this many, load the collections. */
-const maxSummaryReruns = 8;
 
 export class TransactionRequest<T = unknown> extends WriteRequest<T> {
   readonly options: TransactionOptions<T>;
@@ -27,7 +25,6 @@ export class TransactionRequest<T = unknown> extends WriteRequest<T> {
   /** Created when the transaction first runs on a node that does not own every key. */
   remoteLogs: RemoteLogs | undefined;
   reruns = 0;
-  #misses = 0;
   readonly #body: (txn: TransactionAttempt) => T;
 
   constructor(
@@ -143,14 +140,12 @@ export class TransactionRequest<T = unknown> extends WriteRequest<T> {
    * this node. Throws if the transaction exceeds a limit.
    */
   prepareRerun(attempt: TransactionAttempt, mayLoad: (recordKey: RecordKey) => boolean): void {
-    const { missing, stagedRecords, needsFullCollections } = attempt.view;
+    const { missing, stagedRecords } = attempt.view;
     if (missing.length > 0) this.steps.recordMiss(attempt.lastValidStep, attempt.lastValidCommand);
     else this.remoteLogs?.requireProgress();
     // Loading may evict keys that were cached, so from the second rerun on, load those as well.
     const cached = this.reruns > 0 ? stagedRecords.map(({ recordKey }) => recordKey) : [];
     this.reruns += 1;
-    if (missing.length > 0) this.#misses += 1;
-    if (needsFullCollections || this.#misses > maxSummaryReruns) this.usesSummaries = false;
     // Only the first missing key is certainly needed. The others were found speculatively.
     const added = [...missing, ...cached].filter((key) => key === missing[0] || mayLoad(key));
     if (added.length > 0) this.recordKeys = distinctKeys([...this.recordKeys, ...added]);

@@ -88,8 +88,6 @@ export abstract class WriteRequest<T = unknown> implements TimeoutListener {
   isSingleNode = false;
   isPending = true;
   hasExecuted = false;
-  /** Whether summaries may stand in for evicted collections. Cleared once they are not enough. */
-  usesSummaries = true;
   /** True while a lease keeps the local copy of the keys equal to a read quorum's. */
   isCurrent = false;
   /** Set if the request has remote keys, or after a shared load has failed. */

@@ -9,7 +9,6 @@
 import { assert } from '../../base/assert.ts';
 import { fromMapKeyPooled } from '../../base/bytes.ts';
 import { RedisError, wrongType } from '../../base/errors.ts';
-import { toHashableString } from '../../base/hashable.ts';
 import { heartbeatMinItems } from '../../base/heartbeat-thresholds.ts';
 import { noop } from '../../base/maybe-promise.ts';
 import type { Random } from '../../base/runtime/interfaces.ts';
@@ -40,8 +39,12 @@ import { holdsCollection, visibleSibling } from '../../model/causal/visibility.t
 import { ChunkWriter } from '../../model/collections/chunks.ts';
 import { Elements } from '../../model/collections/elements.ts';
 import { type CopyDestination, ElementsCopy } from '../../model/collections/elements-copy.ts';
-import type { Element, ElementOrder } from '../../model/collections/ordering.ts';
-import type { RankIndex } from '../../model/collections/rank-index.ts';
+import type { Element, ElementOrder, RankIndex } from '../../model/collections/ordering.ts';
+import {
+  NameSelection,
+  type Selection,
+  unselectedBatches,
+} from '../../model/collections/selection.ts';
 import { type CounterType, parseAmount } from '../../model/counters/amounts.ts';
 import type { Fold } from '../../model/counters/folding.ts';
 import { chunkKey, type ElementKind, elementKinds } from '../../storage/engine/element-keys.ts';
@@ -52,21 +55,18 @@ import {
 } from '../../storage/records/element-values.ts';
 import {
   chunkRecordKey,
+  copyRecordKey,
   elementRecordKey,
   parseRecordKey,
   type RecordKey,
 } from '../../storage/records/record-key.ts';
-import { type Collection, sortOrderByKind } from '../../storage/replica/collections/collection.ts';
-import {
-  type CollectionSummary,
-  rankInSummary,
-  summaryWithElement,
-} from '../../storage/replica/collections/summary.ts';
+import type { Collection } from '../../storage/replica/collections/collection.ts';
 import {
   advanceWatermark,
   noWatermark,
   type PurgeWatermark,
 } from '../../storage/replica/collections/watermark.ts';
+import type { IndexSnapshot } from '../../storage/replica/indexes/index-snapshot.ts';
 import type { StagedRecord } from '../../storage/replica/staged-record.ts';
 import { counterTypeOf, previousElementSibling } from './element-counters.ts';
 import {
@@ -93,8 +93,6 @@ export interface TransactionChanges {
   openElement(recordKey: RecordKey): StagedRecord;
   /** Like `openElement`, but aborts the run if any record that it needs is not loaded yet. */
   needElement(recordKey: RecordKey): StagedRecord;
-  /** Aborts the run, which is repeated with full collections in place of summaries. */
-  needFullCollection(meta: RecordKey): never;
   change(staged: StagedRecord, record: Record, undo?: () => void): void;
   deleteKey(db: number, key: Buffer): void;
   heartbeat(): void;
@@ -185,7 +183,29 @@ export class KeyElements {
   }
 
   get size(): number {
-    return this.#summary()?.size ?? this.#elements()?.size ?? 0;
+    return this.#elements()?.size ?? 0;
+  }
+
+  /** Total length of the names and values. */
+  get textBytes(): number {
+    return this.#elements()?.textBytes ?? 0;
+  }
+
+  get isPaged(): boolean {
+    return this.#elements()?.paged !== undefined;
+  }
+
+  /** True if this transaction, or an earlier one in its batch, has changes that are not stored yet. */
+  get hasUnwrittenChanges(): boolean {
+    return this.#collection().hasUnwrittenChanges;
+  }
+
+  /** Requires `isPaged`, and no unwritten changes. */
+  snapshot(): IndexSnapshot {
+    const { indexes, recordKey: meta } = this.#meta;
+    const [owner, kind] = [this.#collection(), elementKinds[this.kind]];
+    assert(indexes !== undefined, 'a paged collection must belong to a replica');
+    return indexes.snapshot({ meta, kind, elements: owner.of(kind), owner });
   }
 
   /** True if the collection has at least one element. */
@@ -198,27 +218,14 @@ export class KeyElements {
   }
 
   has(name: string): boolean {
-    return this.#known === undefined || this.#known.summary !== undefined
+    return this.#known === undefined
       ? this.get(name) !== undefined
       : this.#elements()?.has(name) === true;
   }
 
   get(name: string): string | undefined {
     if (this.#known === undefined) return this.#read(name);
-    const summary = this.#summary();
-    if (summary !== undefined) return this.#getEvicted(summary, name);
     return this.#elements()?.get(name) ?? (this.#meta.mayLookUp ? this.#guess(name) : undefined);
-  }
-
-  #getEvicted({ names }: CollectionSummary, name: string): string | undefined {
-    if (names !== undefined) {
-      if (name < names.first || name > names.last) return undefined;
-      if (name === names.first && names.firstValue !== undefined) return names.firstValue;
-    }
-    const { snapshots, cleared } = this.#collection();
-    // An element stored in a chunk has no row of its own.
-    if (snapshots.length > 0) this.#changes.needFullCollection(this.#meta.recordKey);
-    return visibleElementValue(cleared, this.#changes.openElement(this.#recordKeyOf(name)).record);
   }
 
   /**
@@ -311,8 +318,7 @@ export class KeyElements {
 
   #put(name: string, value: string, isNew: boolean, increment?: CounterType): string | undefined {
     if (!this.#isLive() || this.#isLiveButEmpty()) this.#startGeneration();
-    const summary = this.#summary();
-    const collection = summary === undefined ? this.#full() : this.#collection();
+    const collection = this.#collection();
     const staged = this.#changes.openElement(this.#recordKeyOf(name, isNew));
     const dot = collection.snapshots.length === 0 ? staged.issue(staged.vv) : undefined;
     const record =
@@ -321,22 +327,12 @@ export class KeyElements {
             this.#newSibling(staged, issued, name, value, increment),
           )
         : putCoveringAll(staged, this.#newSibling(staged, dot, name, value, increment));
-    if (summary !== undefined) {
-      const old = isNew ? undefined : this.#getEvicted(summary, name);
-      collection.summary = summaryWithElement(summary, name, value, old === undefined);
-      this.#change(staged, record, old === undefined ? undefined : dot, () => {
-        collection.summary = summary;
-      });
-      return old;
-    }
     const elements = collection.of(elementKinds[this.kind]);
     const before = isNew ? undefined : elements.set(name, value);
-    if (isNew) elements.add(name, value);
-    collection.maintainIndex(elementKinds[this.kind]);
-    this.#change(staged, record, before === undefined ? undefined : dot, () => {
-      if (before === undefined) elements.delete(name);
-      else elements.set(name, before);
-    });
+    if (isNew) elements.put(name, value);
+    this.#change(staged, record, before === undefined ? undefined : dot, () =>
+      elements.restore(name, before),
+    );
     return before;
   }
 
@@ -357,7 +353,7 @@ export class KeyElements {
         : { vv: withDot(staged.vv, dot), siblings: tombstone ? [tombstone(dot)] : [] };
     const before = elements.take(name) as Element;
     const { deadUpTo } = collection.watermark;
-    this.#change(staged, record, dot, () => elements.putBack(before));
+    this.#change(staged, record, dot, () => elements.restore(name, before.value, before.serial));
     if (elements.size === 0) this.#endEmptied(isContended || removed !== undefined);
     else if (!isContended && collection.watermark.deadUpTo > deadUpTo)
       this.#coverGone(collection.watermark);
@@ -435,12 +431,13 @@ export class KeyElements {
    * Installs a snapshot, whose chunks are already stored, in an empty collection. Returns false if
    * the key has since been overwritten or flushed, which invalidates the chunks.
    */
-  fill(snapshotId: Dot, elements: Elements): boolean {
-    const collection = this.#full();
+  fill(snapshotId: Dot, elements: Elements, expireAtMs = 0): boolean {
+    const collection = this.#collection();
+    if (elements.paged?.pager.isClosed === true) return false;
     if (coversDot(this.#meta.vv, snapshotId) || collection.flushTimestamp >= snapshotId.timestamp)
       return false;
     if (this.#changes.ringOwners() === undefined && !this.#hasChunksOf(snapshotId)) return false;
-    this.#startGeneration(0, [snapshotId]);
+    this.#startGeneration(expireAtMs, [snapshotId]);
     collection.installSnapshot(elementKinds[this.kind], elements, snapshotId);
     return true;
   }
@@ -457,33 +454,87 @@ export class KeyElements {
   /** Returns a builder for the elements of a snapshot; see `installSnapshot`. */
   newDestination(): CopyDestination {
     const kind = elementKinds[this.kind];
-    const into = new Elements(this.#meta.recordKey.hash32);
-    return { into, chunks: new ChunkWriter(kind), order: sortOrderByKind.get(kind) };
+    const { indexes, recordKey } = this.#meta;
+    const into = this.#collection().newSnapshotElements(kind, recordKey.hash32);
+    const target = { meta: copyRecordKey(recordKey), kind, elements: into, owner: undefined };
+    return {
+      into,
+      chunks: new ChunkWriter(kind),
+      attach: () => indexes?.attach(target),
+      whenReadable: () => indexes?.whenReadable(),
+    };
   }
 
-  /** Starts an incremental copy of the elements for `target`. */
-  copyFor(target: KeyElements): CollectionCopy {
-    const source = this.#full().of(elementKinds[this.kind]);
-    return { seen: this.seen, elements: new ElementsCopy(source, target.newDestination()) };
+  /** Starts an incremental copy of the elements for `target`, which may be this collection. */
+  copyFor(target: KeyElements, skipped?: Selection): CollectionCopy {
+    const elements = new ElementsCopy(this.#all(), target.newDestination(), skipped);
+    return { seen: this.seen, elements };
   }
 
   /**
    * Installs a copy of `source` and replays the changes made since copying started. Returns false
    * if the copy is no longer usable.
    */
-  installCopy({ seen, elements }: CollectionCopy, snapshotId: Dot, source: KeyElements): boolean {
-    // The source may have been evicted and reloaded without changing.
-    const isSame = compareVersions(seen, source.seen) === 'equal';
-    const changed =
-      elements.changedNames(source.#full().of(elementKinds[source.kind])) ??
-      (isSame ? new Set<string>() : undefined);
-    if (changed === undefined || !this.fill(snapshotId, elements.destination.into)) return false;
-    for (const name of changed) {
-      const value = source.get(name);
-      if (value === undefined) this.delete(name);
-      else if (this.get(name) !== value) this.set(name, value);
-    }
+  installCopy(copy: CollectionCopy, snapshotId: Dot, source: KeyElements): boolean {
+    const changed = source.#changedSince(copy);
+    if (changed === undefined || !this.fill(snapshotId, copy.elements.destination.into))
+      return false;
+    for (const name of changed) this.#overwrite(name, source.get(name));
     return true;
+  }
+
+  /**
+   * Replaces the collection with a copy of itself that lacks the `removed` elements, and preserves its
+   * expiry. The copy may be wrong about `reselected` names. If this returns false, the caller must
+   * roll the transaction back.
+   */
+  installRemainder(
+    copy: CollectionCopy,
+    snapshotId: Dot,
+    removed: Selection,
+    reselected: readonly string[],
+  ): boolean {
+    const changed = this.#changedSince(copy);
+    if (changed === undefined) return false;
+    const corrections = [...changed, ...reselected].map((name) => {
+      const value = this.get(name);
+      return {
+        name,
+        value: value === undefined || removed.has({ name, value }) ? undefined : value,
+      };
+    });
+    const { expireAtMs, isNew } = this;
+    this.#clear();
+    const isFilled = this.fill(snapshotId, copy.elements.destination.into, expireAtMs);
+    this.#isNew = isNew;
+    if (!isFilled) return false;
+    // Removals come last, because the key would be deleted if it were empty for a moment.
+    for (const { name, value } of corrections)
+      if (value !== undefined) this.#overwrite(name, value);
+    for (const { name, value } of corrections) if (value === undefined) this.delete(name);
+    return true;
+  }
+
+  /** See `Selection.differences`. */
+  differences(a: Selection, b: Selection, limit: number): readonly string[] | undefined {
+    return a.differences(b, this.#all(), limit);
+  }
+
+  /** Returns the names that have changed since a copy began, or undefined if that is unknown. */
+  #changedSince({ seen, elements }: CollectionCopy): readonly string[] | undefined {
+    const changed = elements.changedNames(this.#all());
+    if (changed !== undefined) return [...changed];
+    // The source may have been evicted and reloaded without changing.
+    return compareVersions(seen, this.seen) === 'equal' ? [] : undefined;
+  }
+
+  #overwrite(name: string, value: string | undefined): void {
+    if (value === undefined) this.delete(name);
+    else if (this.get(name) !== value) this.set(name, value);
+  }
+
+  #all(): Elements {
+    return this.#collection().of(elementKinds[this.kind]);
   }
 
   /** Records that `elements` are being popped for the client. `remove` performs the removal. */
@@ -517,7 +568,9 @@ export class KeyElements {
   ): void {
     const collection = this.#collection();
     const { recordKey } = staged;
-    const { seen, watermark } = collection;
+    const { hasUnwrittenChanges, seen, watermark } = collection;
+    const { appliedTo } = recordKey;
+    collection.hasUnwrittenChanges = true;
     collection.markSeen(record.vv);
     const isRemoved = record.siblings[0]?.kind !== siblingKind.value;
     // There is nothing to purge before the first removal, so tracking starts there.
@@ -533,10 +586,10 @@ export class KeyElements {
     }
     recordKey.appliedTo = collection;
     this.#changes.change(staged, record, () => {
-      collection.rolledBack();
+      collection.hasUnwrittenChanges = hasUnwrittenChanges;
       collection.seen = seen;
       collection.watermark = watermark;
-      recordKey.appliedTo = undefined;
+      recordKey.appliedTo = appliedTo;
       undo();
     });
   }
@@ -560,44 +613,35 @@ export class KeyElements {
     if (!(areAll || areMost) || !maySupersedeAllElements(this.#meta, owners, length)) {
       for (const { name } of removed) this.delete(name);
     } else if (areAll) this.#clear();
-    else this.#keepOthers(removed);
+    else this.keepAllBut(new NameSelection(removed.map(({ name }) => name)));
+  }
+
+  /** True if `count` elements may be removed by clearing the key and writing the others again. */
+  mayRewrite(count: number): boolean {
+    const owners = this.#changes.ringOwners();
+    const areAllUp = count === this.size || owners?.areAllUp(this.#meta.recordKey) !== false;
+    return areAllUp && maySupersedeAllElements(this.#meta, owners, count);
   }
 
   /** Recreates the collection without the `removed` elements, preserving its expiry. */
-  #keepOthers(removed: readonly Pick<Element, 'name'>[]): void {
-    const gone = new Set<string>();
-    for (const { name } of removed) {
-      this.#changes.heartbeat();
-      gone.add(toHashableString(name));
-    }
+  keepAllBut(removed: Selection): void {
     const kept: Element[] = [];
-    for (const element of this) if (!gone.has(toHashableString(element.name))) kept.push(element);
+    for (const batch of removed.count === this.size
+      ? []
+      : unselectedBatches(this.#all(), removed)) {
+      this.#changes.heartbeat();
+      kept.push(...batch);
+    }
     const { expireAtMs, isNew } = this;
     this.#clear();
-    this.#startGeneration(expireAtMs);
+    if (kept.length > 0) this.#startGeneration(expireAtMs);
     for (const { name, value } of kept) this.set(name, value);
     this.#isNew = isNew;
   }
 
   /** Returns the elements sorted by `order`, with rank access. Valid until the next change. */
   ranked(order: ElementOrder): RankIndex {
-    const elements = this.#elements() ?? noElements;
-    if (!elements.hasIndex(order))
-      for (const _ of elements.buildIndex(order)) this.#changes.heartbeat();
-    return elements.ranked(order);
-  }
-
-  /** The lowest or highest name. Unlike `ranked`, this does not reload an evicted collection. */
-  outerName(end: 'first' | 'last'): string | undefined {
-    const name = this.#summary()?.names?.[end];
-    return name ?? this.ranked('name').at(end === 'first' ? 0 : this.size - 1)?.name;
-  }
-
-  /** The number of names that sort before this one, from the summary if possible. */
-  rankOfName(name: string): number {
-    const summary = this.#summary();
-    const rank = summary && rankInSummary(summary, name);
-    return rank ?? this.ranked('name').rankOf({ name, value: '', hash: 0 });
+    return (this.#elements() ?? noElements).ranked(order);
   }
 
   /** Returns up to `count` distinct elements, chosen uniformly at random. */
@@ -615,6 +659,11 @@ export class KeyElements {
   range(order: ElementOrder, from: number, to: number, reverse = false): IterableIterator<Element> {
     const elements = this.ranked(order).range(from, to, reverse);
     return to - from < heartbeatMinItems ? elements : this.#paced(elements);
+  }
+
+  /** Like `RankIndex.previews`, but sends heartbeats during a long iteration. */
+  previews(order: ElementOrder, from: number, to: number): IterableIterator<Element> {
+    return this.#paced(this.ranked(order).previews(from, to));
   }
 
   *#paced(elements: Iterable<Element>): IterableIterator<Element> {
@@ -638,23 +687,9 @@ export class KeyElements {
     return this.#known ?? this.#meta.collection;
   }
 
-  /** The collection with all its elements. Aborts the run if they have to be reloaded. */
-  #full(): Collection {
-    const collection = this.#collection();
-    if (collection.summary !== undefined) this.#changes.needFullCollection(this.#meta.recordKey);
-    return collection;
-  }
-
-  /** Defined if the key is live and its elements were evicted. */
-  #summary(): CollectionSummary | undefined {
-    const summary = this.#known?.summary;
-    if (summary === undefined) return undefined;
-    return summary.kind === elementKinds[this.kind] && this.#isLive() ? summary : undefined;
-  }
-
   /** Returns undefined if the key, and therefore its elements, has expired. */
   #elements(): Elements | undefined {
-    return this.#isExpired() ? undefined : this.#full().of(elementKinds[this.kind]);
+    return this.#isExpired() ? undefined : this.#collection().of(elementKinds[this.kind]);
   }
 
   /**

@@ -2,7 +2,7 @@
  * Caches the results of a transaction's asynchronous steps (`Transaction.once`,
  * `Transaction.memoize`). Each step is started once, and later attempts reuse its result.
  */
-import { RedisError } from '../../base/errors.ts';
+import { NotLoadedError, notLoaded, RedisError } from '../../base/errors.ts';
 import {
   isPromise,
   type MaybePromise,
@@ -10,7 +10,6 @@ import {
   runWithCallbacks,
   unwrapIfSettled,
 } from '../../base/maybe-promise.ts';
-import { NotLoadedError, notLoaded } from './transaction.ts';
 
 type StepResult = { readonly value: unknown } | { readonly error: unknown };
 

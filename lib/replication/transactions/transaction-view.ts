@@ -12,7 +12,7 @@ import { appendItem, mapDefined } from '../../base/arrays.ts';
 import { assert } from '../../base/assert.ts';
 import { mapKey, maxBorrowedBytes, pooledCopy, sameBytes } from '../../base/bytes.ts';
 import { decodeErrorCode } from '../../base/error-codes.ts';
-import { RedisError } from '../../base/errors.ts';
+import { notLoaded, RedisError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { decodePlainValue, encodePlainValue, type PlainValue } from '../../base/plain-value.ts';
 import type { CounterContext } from '../../model/causal/counter-writes.ts';
@@ -61,7 +61,6 @@ import type { KeyChange, RemoteLogs } from './remote-logs.ts';
 import {
   type DatabaseKey,
   databaseKeyId,
-  notLoaded,
   type RemoteOperation,
   type SnapshotChunks,
   type Transaction,
@@ -101,8 +100,6 @@ const noRows: readonly StagedRow[] = [];
 export class TransactionView implements Coordinator, TransactionChanges {
   /** Keys that must be loaded before the transaction can run. */
   readonly missing: RecordKey[] = [];
-  /** The run was aborted because the summary of an evicted collection was not enough. */
-  needsFullCollections = false;
   /** An EXPIRE has found no key or has deleted one, which only an owner can do reliably. */
   needsOwner = false;
   readonly written = new WrittenBytes();
@@ -588,12 +585,6 @@ export class TransactionView implements Coordinator, TransactionChanges {
     const staged = this.openElement(recordKey);
     if (this.missing.length > 0) throw notLoaded;
     return staged;
-  }
-
-  needFullCollection(meta: RecordKey): never {
-    this.needsFullCollections = true;
-    this.missing.push(meta);
-    throw notLoaded;
   }
 
   #openedElement(recordKey: RecordKey): StagedRecord | undefined {

@@ -26,12 +26,6 @@ import type { QuorumPolicy } from '../coordinator/common/quorum-policy.ts';
 import type { RequestIdentity } from '../coordinator/common/request-identity.ts';
 import type { KeyElements } from './key-elements.ts';
 
-/** Aborts a transaction body that needs data that has not been loaded. */
-export class NotLoadedError extends Error {}
-export const notLoaded: NotLoadedError = new NotLoadedError(
-  'the transaction needs data that is not loaded yet',
-);
-
 export interface Transaction {
   /** A synchronous coordinator. Writes made through it are staged until the transaction commits. */
   readonly coordinator: Coordinator;

@@ -11,7 +11,7 @@ import { StoreError } from '../../base/errors.ts';
 import { countOf, formatHumanSize } from '../../base/units.ts';
 import { writeDumpFile } from '../../commands/dump-files/dump-io.ts';
 import { SourceError, SourceLink } from '../../commands/import/source-link.ts';
-import { DumpFileReader, type DumpPart } from '../../redis/rdb/dump-file.ts';
+import { DumpFileReader, type DumpPart, defaultSplitBytes } from '../../redis/rdb/dump-file.ts';
 import { DiskFiles } from '../../storage/engine/level/disk-files.ts';
 import { adoptSocket } from '../launch/source-socket.ts';
 import type { Connection } from './connection.ts';
@@ -96,9 +96,9 @@ async function* verified(
   chunks: AsyncIterable<Buffer>,
   onKeys: (count: number) => void,
 ): AsyncGenerator<Buffer> {
-  const reader = new DumpFileReader();
+  const reader = new DumpFileReader(defaultSplitBytes);
   const count = (parts: Iterable<DumpPart>): void =>
-    onKeys([...parts].filter((part) => 'key' in part).length);
+    onKeys([...parts].filter((part) => ('piece' in part ? part.isLast : 'key' in part)).length);
   for await (const chunk of chunks) {
     count(reader.take(chunk));
     yield chunk;

@@ -24,6 +24,7 @@ import type { AofSupport } from '../../commands/dump/aof-support.ts';
 import { withAofSupport } from '../../commands/dump/loading.ts';
 import type { BackupSchedule } from '../../commands/dump-files/backup-schedule.ts';
 import type { SaveManager } from '../../commands/dump-files/saves.ts';
+import { ValueTransfers } from '../../commands/dump-files/value-transfers.ts';
 import { keyEvents } from '../../commands/notifications/notifier.ts';
 import type { LibraryNameStore } from '../../commands/script-cache/function-cache.ts';
 import { createContextCodec } from '../../model/causal/context.ts';
@@ -187,6 +188,7 @@ function createCommandDeps(
     disk: {
       files: hostDeps.storage.files,
       saves,
+      transfers: new ValueTransfers(components.system),
       libraryNames: components.libraryNames,
     },
     metrics: {

@@ -148,6 +148,9 @@ function recordFields(deps: DynamoInfoDeps): InfoFields {
     ['disk_reserve_bytes', store.space.reserveBytes],
     ['cache_used_bytes', replica.cacheBytes],
     ['collection_cache_used_bytes', replica.elements.collections.bytes],
+    ['collection_indexes', replica.elements.collections.indexes.directory.size],
+    ['collection_index_checkpoints', replica.elements.collections.indexes.checkpoints],
+    ['collection_indexes_damaged', replica.elements.collections.indexes.damaged],
     ['epoch_renewals', replica.actors.renewals],
   ];
 }

@@ -60,6 +60,7 @@ import {
 } from '../../storage/records/flush-timestamps.ts';
 import { CollectionDiscovery } from '../../storage/replica/collections/collection-discovery.ts';
 import { HintStore } from '../../storage/replica/hint-store.ts';
+import type { IndexLimits } from '../../storage/replica/indexes/index-manager.ts';
 import { startRecount } from '../../storage/replica/recount.ts';
 import { Replica } from '../../storage/replica/replica.ts';
 import { KeyBloomFilter } from '../../storage/replica/rows/key-filter.ts';
@@ -128,6 +129,8 @@ export interface NodeDeps {
   readonly aof?: AofSupport;
   /** Opens the link of a live import. Without it, the node takes no part in imports. */
   readonly connectToSource?: ConnectToSource | undefined;
+  /** Replaces the standard sizes of collection pages. */
+  readonly indexLimits?: IndexLimits | undefined;
   /** Replaces the standard command table. */
   readonly commands?: readonly Command[];
   readonly version: string;
@@ -207,9 +210,11 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
   const replica = new Replica(store, system, clock, {
     ...{ ...counted, databases, background },
     cacheBytes: recordCacheBytes(config),
+    indexLimits: deps.indexLimits,
   });
-  isReady.resolve();
   replica.restoreFlushed(await loadFlushTimestamps(store, databases, system));
+  await replica.start();
+  isReady.resolve();
   rollBack = () => replica.rollBack();
   reopened = () => {
     replica.reopened();
@@ -347,6 +352,7 @@ async function stop(components: NodeComponents, treeFiles: TreeFileDeps): Promis
   await sweeper.stop();
   await coordination.stop();
   await transport.stop();
+  await replica.stop();
   await store.settled();
   await saveMerkleTrees(treeFiles, trees, store.sums);
   await store.close({ epoch: replica.actors.epoch, lastTimestamp: clock.last });

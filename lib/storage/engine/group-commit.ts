@@ -25,7 +25,7 @@ import {
 } from './batch-row.ts';
 import { batchKey, isDataOrHintKey, slotOfKey } from './keys.ts';
 import { RowSetChecksum } from './row.ts';
-import type { Storage } from './storage.ts';
+import type { RowChange, Storage } from './storage.ts';
 import { type CommitWaiter, type TotalsCorrection, WriteBatch } from './write-batch.ts';
 
 export type Appendfsync = 'always' | 'everysec' | 'no';
@@ -49,6 +49,8 @@ export interface GroupCommitOptions {
   lastTimestamp(): Timestamp;
   /** Called before a batch is written. */
   beforeBatch?(): void;
+  /** Returns further changes for the batch with this number. */
+  extraChanges?(number: number): readonly RowChange[];
   /** Returns a promise if the next batch must wait for it. */
   throttle?(): Promise<void> | undefined;
   onCommitted(number: number, batch: WriteBatch): void;
@@ -279,6 +281,7 @@ export class GroupCommit {
     const row = this.#nextBatchRow(batch, ceiling);
     const key = batchKey(row.number);
     const { changes } = batch;
+    for (const change of this.#options.extraChanges?.(row.number) ?? []) changes.push(change);
     changes.push({ key, row: encodeBatchRow(key, row, this.#system.hashes.crc32) });
     const dropped = row.number - maxBatchRows;
     if (dropped >= this.#committed.first) changes.push({ key: batchKey(dropped), row: undefined });

@@ -8,6 +8,10 @@
  *                           a record; checksummed. Top-level keys have no element (element-keys.ts)
  *   h  target node id (20 bytes) | data key without its family byte
  *                           a hint for another node
+ *   i  ...                  the indexes of large collections; checksummed
+ *                           (storage/replica/indexes/index-rows.ts)
+ *   k  db u8 | ...          a database's list of keys; checksummed
+ *                           (storage/replica/indexes/key-lists.ts)
  *   m  name                 node metadata; checksummed
  *   o  number u48           the state of ordered commit; checksummed
  *                           (replication/ordered/acceptor-store.ts)
@@ -47,6 +51,8 @@ export const keyFamilies = {
   expired: 0x66,
   deleted: 0x67,
   hint: 0x68,
+  index: 0x69,
+  keyList: 0x6b,
   meta: 0x6d,
   ordered: 0x6f,
   pop: 0x70,

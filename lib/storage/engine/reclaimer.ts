@@ -29,6 +29,8 @@ export interface SpaceReclaimerOptions {
 export class SpaceReclaimer {
   readonly space: DiskSpace;
   readonly compactor: Compactor;
+  /** The size of the rows that the scan does not read. */
+  derivedBytes = 0;
   readonly #storage: Storage;
   readonly #options: SpaceReclaimerOptions;
   #liveBytes = 0;
@@ -102,6 +104,9 @@ export class SpaceReclaimer {
     const sizeBytes = (await this.#storage.sizeBytes()) - (await this.#storage.orphanedBytes());
     // Recent writes may be in both the commit log and the engine.
     const newBytes = 2 * (this.#options.commit.acceptedBytes - this.#acceptedBeforeScan);
-    this.compactor.count(Math.max(0, sizeBytes - this.#liveBytes - newBytes), 0);
+    this.compactor.count(
+      Math.max(0, sizeBytes - this.#liveBytes - this.derivedBytes - newBytes),
+      0,
+    );
   }
 }

@@ -15,7 +15,7 @@
 
 import { emptyBytes } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
-import { Deferred, type MaybePromise, noop } from '../../base/maybe-promise.ts';
+import { Deferred, isPromise, type MaybePromise, noop } from '../../base/maybe-promise.ts';
 import type { BackgroundThrottle } from '../../base/runtime/admission-controller.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import type { WaitTracker } from '../../base/runtime/wait-tracker.ts';
@@ -24,10 +24,12 @@ import type { RecountVisitor } from './background-scan.ts';
 import { Ballast } from './ballast.ts';
 import type { CounterChange, RowTotals, StoreChange } from './batch-row.ts';
 import { CheckedReads } from './checked-reads.ts';
+import { DerivedRows } from './derived-rows.ts';
 import type { DiskSpace } from './disk-space.ts';
 import { WriteFence } from './fence.ts';
 import { type Appendfsync, GroupCommit } from './group-commit.ts';
 import { IntegrityCheck, type IntegrityResult } from './integrity-check.ts';
+import { batchKey } from './keys.ts';
 import { type BatchCheckResult, checkBatchRows } from './open-check.ts';
 import { explainOpenFailure } from './open-failure.ts';
 import { SpaceReclaimer } from './reclaimer.ts';
@@ -74,6 +76,7 @@ export class Store {
   readonly verified = new Deferred<IntegrityResult>();
   readonly bootNonce: number;
   readonly space: DiskSpace;
+  readonly derived: DerivedRows;
   readonly #storage: Storage;
   readonly #system: System;
   readonly #options: StoreOptions;
@@ -102,13 +105,16 @@ export class Store {
       isReopened: () => this.#reopened !== undefined,
       onCorruptRow: () => this.recount(),
     });
+    this.derived = new DerivedRows(system.hashes.crc32);
     this.#watermark = new BatchWatermark(storage.files, system, this.bootNonce);
     this.#commit = new GroupCommit(storage, system, {
       appendfsync: options.appendfsync,
       lastTimestamp: () => options.lastTimestamp(),
       beforeBatch: () => options.beforeBatch?.(),
+      extraChanges: (number) => this.derived.changesFor(number),
       throttle: () => this.space.throttle(),
       onCommitted: (number, { removedBytes, addedBytes }) => {
+        this.derived.onCommitted();
         this.#watermark.advance(number);
         this.#reclaimer.compactor.count(removedBytes, addedBytes);
       },
@@ -242,6 +248,7 @@ export class Store {
       for (const problem of damaged) this.#check.reportProblem(problem);
       this.#check.recordOpenCheck(check);
       this.#openedBatch = check.lastNumber;
+      await this.derived.open(this.#storage, check.row.number, this.bootNonce);
       if (full === undefined) await this.#fence.createInitialBallast();
       await this.space.start();
       if (full === undefined) this.#startWritable(check);
@@ -292,6 +299,34 @@ export class Store {
    */
   atomically<T>(write: () => T): T {
     return this.#commit.atomically(write);
+  }
+
+  /** True if `get` can read synchronously during this tick, which it cannot during a reopen. */
+  get isAvailable(): boolean {
+    try {
+      const probe = this.get(batchKey(0), true);
+      if (isPromise(probe)) probe.then(noop, noop);
+      return !isPromise(probe);
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error;
+      // Waiting would not help.
+      return true;
+    }
+  }
+
+  /** Resolves once `get` can read synchronously, unless storage is closed again at once. */
+  async available(): Promise<void> {
+    await this.get(batchKey(0));
+  }
+
+  /** Records the size of derived rows found at startup, which the integrity scan does not read. */
+  countDerivedBytes(bytes: number): void {
+    this.#reclaimer.derivedBytes += bytes;
+  }
+
+  /** Records that derived rows of about this size have been deleted. */
+  countDerivedGarbage(bytes: number): void {
+    this.#reclaimer.compactor.count(bytes, 0);
   }
 
   /** Resolves when all earlier writes are synced to disk. */

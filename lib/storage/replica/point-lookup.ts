@@ -23,8 +23,6 @@ export type CanSkipCollectionLoad = (meta: StagedRecord) => boolean;
 /** How much of its collections a transaction needs in memory. By default it needs all. */
 export interface LoadOptions {
   readonly canSkipLoad?: CanSkipCollectionLoad | undefined;
-  /** A summary may stand in for an evicted collection (collections/summary.ts). */
-  readonly usesSummaries?: boolean;
 }
 
 /**

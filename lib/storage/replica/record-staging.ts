@@ -6,6 +6,7 @@
 import { appendItem, fastFlatMap, mapDefined } from '../../base/arrays.ts';
 import { assert } from '../../base/assert.ts';
 import { emptyBytes, mapKey, maxBorrowedBytes, sameBytes } from '../../base/bytes.ts';
+import { notLoaded } from '../../base/errors.ts';
 import { heartbeatMinItems } from '../../base/heartbeat-thresholds.ts';
 import {
   andThen,
@@ -103,11 +104,10 @@ export class RecordStaging implements ReplicaStore {
     options: LoadOptions = {},
   ): MaybePromise<T> {
     const { collections } = this.#elements;
-    const { canSkipLoad, usesSummaries = false } = options;
+    const { canSkipLoad } = options;
     const needsLoad = (recordKey: RecordKey, found: Buffer | undefined): boolean =>
       found !== undefined &&
       this.#lacksElements(recordKey, found) &&
-      !(usesSummaries && collections.findSummarized(recordKey)) &&
       canSkipLoad?.(this.#recordOf(recordKey, found, nowMs)) !== true;
     const run = (find: FindRow): MaybePromise<T> => {
       const missing = recordKeys.filter((recordKey) => needsLoad(recordKey, find(recordKey)));
@@ -116,12 +116,12 @@ export class RecordStaging implements ReplicaStore {
         return body((recordKey, flushedBy) => {
           const found = find(recordKey);
           return found && !needsLoad(recordKey, found)
-            ? this.#recordOf(recordKey, found, nowMs, flushedBy, usesSummaries)
+            ? this.#recordOf(recordKey, found, nowMs, flushedBy)
             : undefined;
         });
       }
       const unpin = collections.pin(recordKeys);
-      return this.#loadAll(missing, find, usesSummaries && missing.length > 1)
+      return this.#loadAll(missing, find)
         .then(() =>
           recordKeys.every((recordKey) => find(recordKey) !== undefined)
             ? run(find)
@@ -143,16 +143,10 @@ export class RecordStaging implements ReplicaStore {
     }
   }
 
-  /**
-   * Loads the collections. With `mayShrink`, those that do not fit in the cache are reduced to
-   * summaries.
-   */
-  async #loadAll(metas: readonly RecordKey[], find: FindRow, mayShrink: boolean): Promise<void> {
-    const { collections } = this.#elements;
+  async #loadAll(metas: readonly RecordKey[], find: FindRow): Promise<void> {
     const load = (meta: RecordKey): MaybePromise<void> => {
       const found = find(meta);
-      const loaded = found && collections.load(meta, nonEmpty(found));
-      return mayShrink ? andThen(loaded, () => collections.shrinkPinned(meta)) : loaded;
+      return found && this.#elements.collections.load(meta, nonEmpty(found));
     };
     for (let at = 0; at < metas.length; at += maxLoads) {
       await Promise.all(metas.slice(at, at + maxLoads).map(load));
@@ -166,10 +160,15 @@ export class RecordStaging implements ReplicaStore {
   hasElement(element: RecordKey): MaybePromise<boolean> {
     const meta = parentRecordKey(element);
     const { kind, name } = parseElementKey(element.storageKey);
-    return this.load([meta], expiryTimeMs(this.#deps.system.clock), (open) => {
-      const elements = open(meta)?.collection.of(elementKinds[kind]);
-      return elements?.has(mapKey(name)) === true;
+    const found = this.load([meta], expiryTimeMs(this.#deps.system.clock), (open) => {
+      try {
+        return open(meta)?.collection.of(elementKinds[kind]).has(mapKey(name)) === true;
+      } catch (error) {
+        if (error !== notLoaded) throw error;
+        return undefined;
+      }
     });
+    return andThen(found, (isVisible) => isVisible ?? this.hasElement(element));
   }
 
   /** Schedules another check that a key's metadata is consistent with its local elements. */
@@ -183,16 +182,11 @@ export class RecordStaging implements ReplicaStore {
    * Opens one key synchronously. Returns undefined if its row or elements are not immediately
    * available.
    */
-  open(
-    recordKey: RecordKey,
-    nowMs: number,
-    flushedBy?: Timestamp,
-    usesSummaries = false,
-  ): StagedRecord | undefined {
+  open(recordKey: RecordKey, nowMs: number, flushedBy?: Timestamp): StagedRecord | undefined {
     const found = recordKey.isNew ? emptyBytes : this.#rows.find(recordKey);
     const isLong = found !== undefined && found.length > maxBorrowedBytes;
     if (isLong && this.#rows.isBusy(recordKey)) return undefined;
-    return found && this.openRow(recordKey, found, nowMs, flushedBy, usesSummaries);
+    return found && this.openRow(recordKey, found, nowMs, flushedBy);
   }
 
   /** Like `open`, with `found` as the key's latest row. */
@@ -201,12 +195,9 @@ export class RecordStaging implements ReplicaStore {
     found: Buffer,
     nowMs: number,
     flushedBy: Timestamp | undefined,
-    usesSummaries: boolean,
   ): StagedRecord | undefined {
-    const isEvicted = this.#lacksElements(recordKey, found);
-    if (isEvicted && !(usesSummaries && this.#elements.collections.findSummarized(recordKey)))
-      return undefined;
-    return this.#recordOf(recordKey, found, nowMs, flushedBy, isEvicted);
+    if (this.#lacksElements(recordKey, found)) return undefined;
+    return this.#recordOf(recordKey, found, nowMs, flushedBy);
   }
 
   /**
@@ -227,21 +218,14 @@ export class RecordStaging implements ReplicaStore {
    * Creates a staged record from `found`, the key's latest row. An empty buffer means that the key
    * is absent.
    */
-  #recordOf(
-    recordKey: RecordKey,
-    found: Buffer,
-    nowMs: number,
-    flushedBy = 0,
-    usesSummary = false,
-  ): StagedRecord {
+  #recordOf(recordKey: RecordKey, found: Buffer, nowMs: number, flushedBy = 0): StagedRecord {
     const row = nonEmpty(found);
     const flushed = this.#deps.flushed().of(recordKey.db);
     const dotSource = this.#writer.dotSourceFor(recordKey);
     if (flushedBy <= flushed) {
       const current = new CurrentRow(row, flushed, nowMs, dotSource);
       const { collections } = this.#elements;
-      let cached = recordKey.isElement ? undefined : collections.peek(recordKey);
-      if (usesSummary && !recordKey.isElement) cached ??= collections.findSummarized(recordKey);
+      const cached = recordKey.isElement ? undefined : collections.peek(recordKey);
       const staged = new StagedRecord(recordKey, row, current, collections, cached);
       // The last element may have been removed while the collection was not cached.
       const kind = cached?.size === 0 && row !== undefined ? staged.visibleCollectionKind : 0;
@@ -269,6 +253,9 @@ export class RecordStaging implements ReplicaStore {
       if (changed.length >= heartbeatMinItems) this.#rows.heartbeat();
       const isGone = isOnlyCopy && recordKey.isElement && record.siblings.length === 0;
       if (!isGone) return this.encode(recordKey, row, stored, record);
+      // An element that was added and removed again is never written.
+      if (row === undefined && recordKey.appliedTo instanceof Collection)
+        recordKey.appliedTo.hasUnwrittenChanges = false;
       return row && { recordKey, previous: row, row: emptyBytes, status: undefined };
     });
   }

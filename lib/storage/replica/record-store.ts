@@ -29,12 +29,7 @@ export interface StagedRow {
 
 export interface RecordStore {
   /** Returns a record, or undefined if it must be loaded first. */
-  open(
-    recordKey: RecordKey,
-    nowMs: number,
-    flushedBy?: Timestamp,
-    usesSummaries?: boolean,
-  ): StagedRecord | undefined;
+  open(recordKey: RecordKey, nowMs: number, flushedBy?: Timestamp): StagedRecord | undefined;
   /** Runs `body` in a single tick once these keys are in memory. */
   load<T>(
     recordKeys: readonly RecordKey[],

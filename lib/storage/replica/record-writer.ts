@@ -26,6 +26,7 @@ import {
   type StoredRecord,
 } from '../records/stored-record.ts';
 import type { ElementTracker } from './collections/element-tracker.ts';
+import type { KeyLists } from './indexes/key-lists.ts';
 import type { VectorPruneCandidates } from './prune-candidates.ts';
 import { PurgedKeyTimestamps } from './purged-key-timestamps.ts';
 import type { RecordObserver } from './rows/record-observer.ts';
@@ -37,6 +38,7 @@ export interface RecordWriterOptions {
   readonly actors: ActorAllocator;
   readonly pruneCandidates: VectorPruneCandidates;
   readonly observer: RecordObserver | undefined;
+  readonly keyLists: KeyLists;
   flushed(): FlushTimestamps;
 }
 
@@ -75,8 +77,7 @@ export class RecordWriter {
       this.dotSourceFor(recordKey),
     );
     if (row !== undefined && storedCollectionKind(row) !== 0) {
-      const { collections } = this.#elements;
-      const collection = collections.find(recordKey, row) ?? collections.findSummarized(recordKey);
+      const collection = this.#elements.collections.find(recordKey, row);
       current.elements = collection?.seen ?? emptyVersionVector;
     }
     return current;
@@ -108,6 +109,8 @@ export class RecordWriter {
     const { storageKey } = recordKey;
     const changes: StoreChange[] = [{ key: storageKey, row, previous }];
     addCleanupIndexChanges(changes, storageKey, previous && readRecordStatus(previous), next);
+    if (!recordKey.isElement)
+      this.#options.keyLists.onWrite(changes, recordKey, previous === undefined, row === undefined);
     const flushTimestamp = this.#options.flushed().of(recordKey.db);
     const before = previous && countedRecordState(previous, flushTimestamp, this.#winner);
     const after = row && countedRecordState(row, flushTimestamp, this.#winner);

@@ -12,7 +12,7 @@ import { ownedCopy } from '../../base/bytes.ts';
 import { andThen, type MaybePromise, noop, runWithCallbacks } from '../../base/maybe-promise.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
-import { runTimeSliced } from '../../base/runtime/time-slicing.ts';
+import { runTimeSliced, yieldToEventLoop } from '../../base/runtime/time-slicing.ts';
 import type { HybridClock, Timestamp } from '../../model/causal/hybrid-clock.ts';
 import type { Record } from '../../model/causal/record.ts';
 import { withoutFlushed } from '../../model/causal/visibility.ts';
@@ -24,11 +24,14 @@ import type { FlushTimestamps } from '../records/flush-timestamps.ts';
 import { mergedRecordForReply, mergeIncoming, withBorrowedRecord } from '../records/incoming.ts';
 import { storedCollectionKind } from '../records/meta-row.ts';
 import type { RecordKey } from '../records/record-key.ts';
+import { copyRecordKey } from '../records/record-key.ts';
 import type { CollectionDiscovery } from './collections/collection-discovery.ts';
 import { CollectionPreloader } from './collections/collection-preloader.ts';
 import { ElementTracker } from './collections/element-tracker.ts';
 import { FlushManager } from './flush-manager.ts';
 import { type DiskCapacity, hasSpaceFor, requireSpace, valueBytes } from './growth.ts';
+import type { IndexLimits } from './indexes/index-manager.ts';
+import { KeyLists } from './indexes/key-lists.ts';
 import { PeerTimestamps } from './peer-timestamps.ts';
 import { VectorPruneCandidates } from './prune-candidates.ts';
 import { PrunedActors } from './pruned-actors.ts';
@@ -48,6 +51,7 @@ import { VisibleValueReader } from './value-reader.ts';
 
 export interface ReplicaOptions extends RowStoreOptions {
   readonly databases: number;
+  readonly indexLimits?: IndexLimits | undefined;
   readonly discovery: CollectionDiscovery;
   readonly background: Pick<AdmissionController, 'yieldTo' | 'slice'>;
 }
@@ -79,6 +83,7 @@ export class Replica {
   readonly prunedActors: PrunedActors;
   readonly valueReader: VisibleValueReader;
   readonly elements: ElementTracker;
+  readonly keyLists: KeyLists;
   readonly preloader: CollectionPreloader;
   /** Background changes to records, such as expiry and purging. */
   readonly maintenance: RecordMaintenance;
@@ -108,6 +113,10 @@ export class Replica {
     this.valueReader = new VisibleValueReader(system.clock, (db) => this.flushed.of(db));
     const flushed = (): FlushTimestamps => this.flushed;
     this.elements = new ElementTracker(store, system.random, {
+      system,
+      indexLimits: options.indexLimits,
+      readRow: (element) => this.rows.readUnordered(element),
+      yieldToOthers: () => yieldToEventLoop(system.timers),
       maxBytes: options.cacheBytes * (1 / 2 - nameCacheShare),
       flushed,
       pendingElementsOf: (meta) => this.rows.pendingElementsOf(meta),
@@ -121,11 +130,20 @@ export class Replica {
     this.rows.onElementCommitted = (element) => collections.elementCommitted(element);
     this.preloader = new CollectionPreloader(this.rows, collections);
     options.discovery.onLarge = (meta) => this.preloader.request(meta);
+    // These are called in the middle of a write, whose rows a load would miss.
+    const preloadSoon = (meta: RecordKey): void => {
+      const copy = copyRecordKey(meta);
+      system.timers.soon(() => this.preloader.request(copy));
+    };
+    this.elements.onLarge = preloadSoon;
+    collections.indexes.onLongJournal = preloadSoon;
     options.discovery.onChunk = (meta) => this.elements.markStagedChunks(meta);
     options.discovery.onLeftover = (meta) => this.elements.markCleared(meta);
     const { actors, pruneCandidates } = this;
     options.discovery.onRow = (recordKey, row) => pruneCandidates.consider(recordKey, row);
-    const deps = { system, clock, actors, pruneCandidates, observer, flushed };
+    this.keyLists = new KeyLists(store, this.rows, system.hashes.crc32);
+    const { keyLists } = this;
+    const deps = { system, clock, actors, pruneCandidates, observer, keyLists, flushed };
     this.#writer = new RecordWriter(deps, this.elements);
     this.maintenance = new RecordMaintenance(this.rows, this.#writer, {
       system,
@@ -143,6 +161,17 @@ export class Replica {
       flushesCommitted,
     };
     this.staging = new RecordStaging(this.rows, this.#writer, this.elements, stagingDeps);
+  }
+
+  /** Must finish before the first write. */
+  async start(): Promise<void> {
+    await this.elements.collections.indexes.start();
+    await this.keyLists.start();
+  }
+
+  /** Call after the last write, before storage is closed. */
+  async stop(): Promise<void> {
+    await Promise.all([this.elements.collections.indexes.stop(), this.keyLists.stop()]);
   }
 
   /** The current flush timestamp of each database. */
@@ -235,7 +264,6 @@ export class Replica {
       if (corrupt !== undefined)
         return this.#overwriteCorrupt(recordKey, (all) => change(row, pending, all));
       if (row === undefined || storedCollectionKind(row) === 0) return change(row, pending);
-      if (this.elements.collections.findSummarized(recordKey)) return change(row, pending);
       // The key stays locked while the collection loads, so this row remains current.
       const rowCopy = ownedCopy(row);
       return andThen(this.#withCollection(recordKey, rowCopy), () => change(rowCopy, pending));

@@ -4,6 +4,7 @@
  * splits a `scanCursorStep`, so a key that exists throughout the scan is never skipped, and is not
  * repeated if the data is unchanged.
  */
+
 import { StoreError } from '../../base/errors.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import { newWinnerView } from '../../model/causal/record-codec.ts';
@@ -12,15 +13,17 @@ import { slotCount } from '../../model/ring/slots.ts';
 import { collectionKeyOf, elementRange, isElementKey } from '../engine/element-keys.ts';
 import {
   type DataKey,
+  databaseOf,
   dataRange,
   parseDataKey,
   scanCursorStep,
   scanPositionOf,
   slotAt,
 } from '../engine/keys.ts';
-import type { StorageEntry } from '../engine/storage.ts';
+import type { Cursor, KeyRange, StorageEntry } from '../engine/storage.ts';
 import type { Store } from '../engine/store.ts';
 import { countedRecordState, liveKeysCounter } from '../records/counters.ts';
+import { DamagedKeyList } from './indexes/key-lists.ts';
 import type { Replica } from './replica.ts';
 import type { SlotCount } from './rows/slot-counts.ts';
 import type { ScanRank } from './value-reader.ts';
@@ -66,6 +69,12 @@ const fetchRows = 256;
  */
 const workFactor = 10;
 const minWork = 2048;
+/** Reading a key through its list costs about as much as passing over this many rows. */
+const rowsPerListedKey = 4;
+const minSampleRows = 50;
+const minListedRecords = 5000;
+
+type OpenCursor = (range: KeyRange) => Cursor;
 
 export class KeyScanner {
   readonly #replica: Replica;
@@ -83,15 +92,16 @@ export class KeyScanner {
    * skipped, because no other replica is consulted and the remaining keys must still be listed.
    */
   async page(db: number, from: number, count: number): Promise<ScanPage> {
-    const keys: Buffer[] = [];
-    const next = await this.#walk({ from, to: scanPositionEnd }, count, (key, row) => {
-      const parsed = unlessCorrupt(() => this.#parseKey(db, key, row));
-      if (parsed === undefined) return false;
-      const visible = this.#replica.valueReader.isVisible(db, row);
-      if (visible) keys.push(parsed.key);
-      return visible;
-    });
-    return { next, keys };
+    const { next, found } = await this.#collect(
+      db,
+      { from, to: scanPositionEnd },
+      count,
+      (key, row) => {
+        const parsed = unlessCorrupt(() => this.#parseKey(db, key, row));
+        return parsed && this.#replica.valueReader.isVisible(db, row) ? parsed.key : undefined;
+      },
+    );
+    return { next, keys: found };
   }
 
   /**
@@ -100,15 +110,65 @@ export class KeyScanner {
    * timestamp) wins.
    */
   async ringPage(db: number, range: ScanRange, count: number): Promise<ReplicaScanPage> {
-    const entries: ReplicaScanEntry[] = [];
-    const next = await this.#walk(range, count, (key, row) => {
+    const { next, found } = await this.#collect(db, range, count, (key, row) => {
       const parsed = this.#parseKey(db, key, row);
       const rank = parsed && this.#replica.valueReader.rankOf(db, row);
-      if (parsed === undefined || rank === undefined) return false;
-      entries.push({ position: scanPositionOf(key), key: parsed.key, ...rank });
-      return true;
+      return parsed && rank && { position: scanPositionOf(key), key: parsed.key, ...rank };
     });
-    return { next, entries };
+    return { next, entries: found };
+  }
+
+  /** Returns about `count` results of `select`. Uses, extends or creates the database's key list. */
+  async #collect<T>(
+    db: number,
+    range: ScanRange,
+    count: number,
+    select: (key: Buffer, row: Buffer) => T | undefined,
+  ): Promise<{ next: number | undefined; found: readonly T[] }> {
+    const { keyLists } = this.#replica;
+    const list = keyLists.of(db);
+    const completeBelow = list?.completeBelow ?? 0;
+    const found: T[] = [];
+    const take = (key: Buffer, row: Buffer): boolean => {
+      const result = select(key, row);
+      if (result !== undefined) found.push(result);
+      return result !== undefined;
+    };
+    if (range.from < completeBelow) {
+      const to = Math.min(range.to, completeBelow);
+      try {
+        const next = await this.#walk({ ...range, to }, count, take, (keys) =>
+          keyLists.cursor(db, keys),
+        );
+        if (keyLists.of(db) === list)
+          return { next: next ?? (to < range.to ? to : undefined), found };
+      } catch (error) {
+        if (!(error instanceof DamagedKeyList)) throw error;
+      }
+      return this.#collect(db, range, count, select);
+    }
+    const keys: Buffer[] = [];
+    let rows = 0;
+    const next = await this.#walk(range, count, (key, row) => {
+      rows += 1;
+      if (databaseOf(key) === db && unlessCorrupt(() => isElementKey(key)) === false)
+        keys.push(key);
+      return take(key, row);
+    });
+    if (range.slots !== undefined || range.from !== completeBelow) return { next, found };
+    if (list !== undefined) await keyLists.extend(db, list, keys, next ?? range.to);
+    else if (this.#needsKeyList(rows, keys.length) && (await keyLists.create(db)))
+      return this.#collect(db, range, count, select);
+    return { next, found };
+  }
+
+  /** Judges by the first page of a scan. */
+  #needsKeyList(rows: number, keys: number): boolean {
+    return (
+      this.#store.records >= minListedRecords &&
+      rows >= minSampleRows &&
+      rows > rowsPerListedKey * keys
+    );
   }
 
   /** Counts the keys of `db` in these slots, and those with an expiry, by reading all of them. */
@@ -138,6 +198,7 @@ export class KeyScanner {
     { from, to, slots }: ScanRange,
     count: number,
     take: (key: Buffer, row: Buffer) => boolean,
+    open: OpenCursor = (range) => this.#store.cursor(range),
   ): Promise<number | undefined> {
     const maxWork = Math.max(count * workFactor, minWork);
     let work = 0;
@@ -148,7 +209,7 @@ export class KeyScanner {
       const end = Math.min(to, endOfSlotRun(start, slots));
       const before = work;
       const range = dataRange(start, end);
-      let cursor = this.#store.cursor(range);
+      let cursor = open(range);
       let read = count + 1;
       try {
         for (;;) {
@@ -167,21 +228,24 @@ export class KeyScanner {
           const seekKey = unlessCorrupt(() => keyAfterElements(rows));
           if (seekKey === undefined) continue;
           await cursor.close();
-          cursor = this.#store.cursor({ ...range, from: seekKey });
+          cursor = open({ ...range, from: seekKey });
         }
       } finally {
         await cursor.close();
       }
       // Skip runs of empty slots with a single seek.
-      start = nextPositionInSlots(work > before ? end : await this.#firstFrom(end, to), slots);
+      start = nextPositionInSlots(
+        work > before ? end : await this.#firstFrom(end, to, open),
+        slots,
+      );
     }
     return undefined;
   }
 
   /** Returns the position of the first record in [`from`, `to`), or `to` if there is none. */
-  async #firstFrom(from: number, to: number): Promise<number> {
+  async #firstFrom(from: number, to: number, open: OpenCursor): Promise<number> {
     if (from >= to) return to;
-    const cursor = this.#store.cursor(dataRange(from, to));
+    const cursor = open(dataRange(from, to));
     try {
       const [first] = await cursor.next(1);
       return first === undefined ? to : scanPositionOf(first.key);

@@ -27,6 +27,7 @@ import { hasProvisional } from '../records/provisional-mark.ts';
 import type { RecordKey } from '../records/record-key.ts';
 import { isCounterRow, isProvisionalRow, recordStart } from '../records/stored-record.ts';
 import { Collection } from './collections/collection.ts';
+import type { IndexManager } from './indexes/index-manager.ts';
 
 /** A stored record that can allocate dots for its key. Implemented by `CurrentRow`. */
 export interface StoredKey extends CurrentRecord {
@@ -48,6 +49,7 @@ export type OpenStagedRecord = (
 
 /** Looks up a key's cached collection (collection-manager.ts). */
 interface FindCollection {
+  readonly indexes?: IndexManager;
   find(recordKey: RecordKey, row: Buffer | undefined): Collection | undefined;
 }
 
@@ -114,6 +116,11 @@ export class StagedRecord implements CurrentRecord {
     this.#collection ??=
       this.#collections?.find(this.recordKey, this.row) ?? this.#initialCollection;
     return this.#collection;
+  }
+
+  /** Undefined for a placeholder. */
+  get indexes(): IndexManager | undefined {
+    return this.#collections?.indexes;
   }
 
   /** The collection, if the transaction has already accessed it. */

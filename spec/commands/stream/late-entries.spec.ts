@@ -7,13 +7,14 @@ import { Stream } from '../../../lib/commands/stream/stream.ts';
 import { createStreamId, minStreamId } from '../../../lib/commands/stream/stream-id.ts';
 import { Elements } from '../../../lib/model/collections/elements.ts';
 import type { KeyElements } from '../../../lib/replication/transactions/key-elements.ts';
+import { elementKinds } from '../../../lib/storage/engine/element-keys.ts';
+import { layoutOf } from '../../../lib/storage/replica/collections/element-layouts.ts';
 
 /** The part of `KeyElements` that delivery uses. */
 class MemoryElements extends Elements {
   visited = 0;
   siblings = () => [];
-  rankOfName = (name: string) => this.ranked('name').rankOf({ name, value: '', hash: 0 });
-  outerName = (end: string) => this.ranked('name').at(end === 'first' ? 0 : this.size - 1)?.name;
+  previews = this.range;
 
   *range(_: string, from: number, to: number) {
     for (const element of this.ranked('name').range(from, to)) {
@@ -27,7 +28,7 @@ const idOf = (ms: number): string => createStreamId(BigInt(ms), 0n);
 
 /** Creates a group that is read on writer 0. */
 function createGroup() {
-  const elements = new MemoryElements();
+  const elements = new MemoryElements(layoutOf(elementKinds.stream));
   const stream = new Stream(elements as unknown as KeyElements);
   const group = new ConsumerGroup(stream, 'g');
   group.state = { lastId: minStreamId, entriesRead: 0 };

@@ -1,152 +1,234 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { Elements } from '../../../lib/model/collections/elements.ts';
+import { notLoaded } from '../../../lib/base/errors.ts';
+import { Elements, unorderedLayout } from '../../../lib/model/collections/elements.ts';
+import {
+  type Element,
+  previewBytes,
+  ranksOfValue,
+} from '../../../lib/model/collections/ordering.ts';
+import {
+  defaultPageLimits,
+  type ElementLayout,
+} from '../../../lib/model/collections/paged-store.ts';
+import { Page } from '../../../lib/model/collections/pages/page.ts';
+import { PageCache } from '../../../lib/model/collections/pages/page-cache.ts';
+import type { Pager } from '../../../lib/model/collections/pages/pager.ts';
+import { TreeReader } from '../../../lib/model/collections/pages/tree-reader.ts';
+import { SeededRandom } from '../../sim/seeded-random.ts';
+import { tinyIndexLimits } from '../../sim/tiny-pages.ts';
 
-/** Generates batches that set or delete ranges of names, with values of varying length. */
-const steps = fc.array(
-  fc.record({
-    kind: fc.constantFrom<'set' | 'delete'>('set', 'set', 'delete'),
-    from: fc.nat(400),
-    count: fc.nat(400),
-    length: fc.constantFrom(0, 8, 8, 100, 3000, 40_000),
-  }),
-  { minLength: 1, maxLength: 20 },
-);
+const listLayout: ElementLayout = { primaryOrder: 'name', isSortedByValue: () => false };
+const scoreLayout: ElementLayout = { primaryOrder: 'hash', isSortedByValue: () => true };
+const paged = { ...defaultPageLimits, maxSmallElements: 0 };
 
-describe('in-memory collection elements', () => {
-  it('sets and deletes elements whose names are too long for a Map to hash', () => {
-    const elements = new Elements(1);
-    const names = Array.from({ length: 100 }, (_, at) => `${at}`.padStart(17_000, 'x'));
-    for (const [at, name] of names.entries()) elements.set(name, `${at}`);
-    for (const [at, name] of names.entries()) expect(elements.delete(name)).to.equal(`${at}`);
-    expect(elements.size).to.equal(0);
-  });
+const compare = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);
+const pairs = (elements: Iterable<Element>) =>
+  Array.from(elements, ({ name, value }) => [name, value]);
 
-  for (const [storeLabel, maxMap] of [
-    ['in a map store', 10_000],
-    ['in a slab store', 0],
-    ['when switching between map and slab stores', 100],
+/** Stands in for storage: the encoded pages, and the values that they omit. */
+class MemoryFile {
+  readonly pages = new Map<number, Buffer>();
+  readonly values = new Map<string, string>();
+  readonly cache: PageCache;
+  reads = 0;
+  isAvailable = true;
+  #nextPage = 1000;
+
+  constructor(maxBytes: number) {
+    this.cache = new PageCache({ maxBytes: () => maxBytes, onPressure: () => {} });
+  }
+
+  attach(pager: Pager): void {
+    const get = (id: number, format: Page['format']): Page => {
+      if (!this.isAvailable) throw notLoaded;
+      this.reads += 1;
+      return Page.decode(id, format, this.pages.get(id) as Buffer);
+    };
+    const readValue = (name: string): string => this.values.get(name) as string;
+    this.#nextPage = Math.max(this.#nextPage, pager.nextId);
+    pager.attach({ get, readValue, allocate: () => this.#nextPage++ }, this.cache);
+  }
+
+  checkpoint(pager: Pager): void {
+    if (!pager.isAttached) this.attach(pager);
+    const { unwritten, freed } = pager.takeFrozen();
+    for (const page of unwritten) {
+      this.pages.set(page.id, page.encode());
+      pager.markWritten(page);
+    }
+    for (const id of freed) expect(this.pages.delete(id), `page ${id}`).to.equal(true);
+  }
+}
+
+describe('collection elements', () => {
+  for (const [order, layout] of [
+    ['name', listLayout],
+    ['value', scoreLayout],
   ] as const) {
-    it(`restores iteration order when removed elements are put back, ${storeLabel}`, () => {
-      fc.assert(
-        fc.property(fc.uniqueArray(fc.nat(49)), (indexes) => {
-          const elements = new Elements(1, maxMap);
-          for (let at = 0; at < 50; at += 1) elements.set(`${at * 7}`, `${at}`);
-          const listed = (): readonly string[] => Array.from(elements, ({ name }) => name);
-          const before = listed();
-          const taken = indexes.flatMap((at) => elements.take(`${at * 7}`) ?? []);
-          for (const element of taken.reverse()) elements.putBack(element);
-          expect(listed()).to.deep.equal(before);
-        }),
-      );
-    });
+    const sorted = (model: Map<string, string>): string[][] =>
+      [...model].sort(([a, x], [b, y]) => (order === 'value' && compare(x, y)) || compare(a, b));
 
-    it(`behaves like a Map from names to values, ${storeLabel}`, () => {
-      fc.assert(
-        fc.property(steps, (changes) => {
-          const elements = new Elements(1, maxMap);
-          const map = new Map<string, string>();
-          for (const [round, { kind, from, count, length }] of changes.entries()) {
-            for (let at = from; at < from + count; at += length > 100 ? 50 : 1) {
-              const name = `\xff${at}`;
-              const value = String.fromCharCode(round + 200).repeat(length);
-              // Exercise each kind of update both with and without a preceding lookup.
-              if (at % 3 === 0) expect(elements.has(name)).to.equal(map.has(name));
-              const isNew = kind === 'set' && at % 2 === 0 && !map.has(name);
-              if (isNew) elements.add(name, value);
-              else {
-                const before = kind === 'set' ? elements.set(name, value) : elements.delete(name);
-                expect(before).to.equal(map.get(name));
-              }
-              if (kind === 'set') map.set(name, value);
-              else map.delete(name);
+    it(`equal an array sorted by ${order} through changes, checkpoints and reopening`, () => {
+      for (let seed = 1; seed <= 30; seed += 1) {
+        const random = new SeededRandom(seed);
+        const limits = { ...tinyIndexLimits(random), maxSmallElements: random.pick([0, 20, 1000]) };
+        if (limits.maxSmallElements === 1000) limits.maxSmallBytes = 2 ** 20;
+        const file = new MemoryFile(random.pick([0, 5000, 2 ** 20]));
+        const model = file.values;
+        let elements = new Elements(layout, seed, limits, true);
+        const namePrefix = random.pick(['', 'a long shared prefix ', 'x'.repeat(300)]);
+        for (let round = 0; round < 20; round += 1) {
+          const [start, step] = [random.below(300), random.pick([1, -1, 37])];
+          const removes = random.chance(0.4);
+          for (let count = random.below(150), at = start; count > 0; count -= 1, at += step) {
+            const name = namePrefix + `${(at + 3000) % 300}`.padStart(3, '\xff');
+            const value = `${random.below(5)}`.padStart(random.pick([0, 1, 9, 32, 33, 500]), 'v');
+            const before = removes ? elements.take(name)?.value : elements.set(name, value);
+            expect(before, `seed ${seed}`).to.equal(model.get(name));
+            if (removes) model.delete(name);
+            else model.set(name, value);
+          }
+          const store = elements.paged;
+          if (store !== undefined && random.chance(0.5)) {
+            file.checkpoint(store.pager);
+            if (random.chance(0.3)) {
+              elements = new Elements(layout, seed, limits, true, store.state);
+              store.pager.close();
+              file.attach(elements.paged?.pager as Pager);
             }
           }
-          expect(elements.size).to.equal(map.size);
-          for (let at = 0; at < 800; at += 1) {
-            expect(elements.get(`\xff${at}`)).to.equal(map.get(`\xff${at}`));
-            expect(elements.has(`\xff${at}`)).to.equal(map.has(`\xff${at}`));
-          }
-          const found = [...elements].map(({ name, value }) => [name, value]);
-          expect(new Map(found as [string, string][])).to.deep.equal(map);
-        }),
-        { numRuns: 40 },
-      );
+          const expected = sorted(model);
+          const ranked = elements.ranked(order);
+          const [from, to] = [random.below(model.size + 2), random.below(model.size + 2)];
+          expect(pairs(ranked.range()), `seed ${seed}`).to.deep.equal(expected);
+          expect(pairs(ranked.slice(from, to))).to.deep.equal(expected.slice(from, to));
+          expect(pairs(ranked.range(from, to, true))).to.deep.equal(
+            expected.slice(from, to).reverse(),
+          );
+          expect(ranked.nameAt(from)).to.equal(expected[from]?.[0]);
+          const ranks = expected.map(([name = '', value = '']) => ranked.rankOf({ name, value }));
+          expect(ranks).to.deep.equal([...expected.keys()]);
+          const wanted = expected[from]?.[1] ?? '';
+          expect([...ranksOfValue(ranked, wanted)]).to.deep.equal(
+            [...expected.keys()].filter((at) => expected[at]?.[1] === wanted),
+          );
+        }
+        for (const name of model.keys()) elements.remove(name);
+        if (elements.paged !== undefined) file.checkpoint(elements.paged.pager);
+        expect([elements.size, file.pages.size, file.cache.bytes]).to.deep.equal([0, 0, 0]);
+      }
     });
   }
 
-  it('does not return a stale cached value after updating the last accessed element', () => {
-    const elements = new Elements(1, 0);
-    elements.add('a', 'first');
-    for (const value of ['other', 'a longer one']) {
-      elements.set('a', value);
-      expect(elements.ranked('name').at(0)?.value).to.equal(value);
+  it('keep a frozen state readable while they change', () => {
+    const elements = new Elements(listLayout, 0, { ...paged, maxPageEntries: 4 });
+    for (let n = 100; n < 200; n += 1) elements.put(`${n}`, 'old');
+    const { pager, primary } = elements.paged as NonNullable<Elements['paged']>;
+    const before = pairs(elements);
+    pager.freeze();
+    const frozen = new TreeReader(pager, primary.format, primary);
+    for (let n = 100; n < 200; n += 1)
+      if (n % 3) elements.remove(`${n}`);
+      else elements.put(`${n}`, 'new');
+    expect(pairs(frozen.range())).to.deep.equal(before);
+  });
+
+  it('read one page per level for a cold lookup, and stay within the cache', () => {
+    const file = new MemoryFile(100_000);
+    const elements = new Elements(listLayout, 0, paged);
+    for (let n = 0; n < 100_000; n += 1) elements.put(`${n}`.padStart(6, '0'), 'v');
+    file.checkpoint(elements.paged?.pager as Pager);
+    expect(file.pages.size, 'appends fill their pages').to.be.below(1.05 * (100_000 / 128));
+    expect(elements.ranked('name').at(4321)?.name).to.equal('004321');
+    expect(file.reads).to.be.within(1, 3);
+    expect(pairs(elements)).to.have.length(100_000);
+    expect(file.cache.bytes).to.be.at.most(100_000);
+  });
+
+  it('refuse all access after a failed read, which may have left a change half done', () => {
+    const file = new MemoryFile(0);
+    const elements = new Elements(scoreLayout, 0, paged);
+    elements.put('a', '1');
+    file.checkpoint(elements.paged?.pager as Pager);
+    file.isAvailable = false;
+    expect(() => elements.set('a', '2')).to.throw(notLoaded);
+    file.isAvailable = true;
+    elements.restore('a', '1');
+    expect(() => elements.get('a')).to.throw(notLoaded);
+  });
+
+  it('distinguish long values that begin alike', () => {
+    const file = new MemoryFile(0);
+    const elements = new Elements(listLayout, 0, { ...paged, maxInlineBytes: previewBytes }, true);
+    const start = 'v'.repeat(previewBytes);
+    for (const [name, value] of Object.entries({ a: `${start}1`, b: start, c: `${start}2` })) {
+      elements.put(name, value);
+      file.values.set(name, value);
     }
-    expect(elements.delete('a')).to.equal('a longer one');
+    file.checkpoint(elements.paged?.pager as Pager);
+    const ranksOf = (value: string) => [...ranksOfValue(elements.ranked('name'), value, true)];
+    expect([start, `${start}2`].map(ranksOf)).to.deep.equal([[1], [2]]);
   });
 
-  for (const [storeLabel, maxMap] of [
-    ['in a map store', 10_000],
-    ['in a slab store', 0],
-  ] as const) {
-    it(`scans each existing element exactly once despite concurrent changes, ${storeLabel}`, () => {
-      fc.assert(
-        fc.property(
-          fc.integer({ min: 1, max: 2000 }),
-          fc.integer({ min: 1, max: 3000 }),
-          (size, count) => {
-            const elements = new Elements(7, maxMap);
-            for (let n = 0; n < size; n += 1) elements.set(`stays ${n}`, '');
-            const seen: string[] = [];
-            let from = 0;
-            do {
-              const { next, page } = elements.page(from, count);
-              seen.push(...page.map(({ name }) => name).filter((name) => name.startsWith('stays')));
-              elements.set(`comes ${from}`, '');
-              if (from % 2 === 0) elements.delete(`comes ${from}`);
-              from = next;
-            } while (from !== 0);
-            expect(seen).to.have.length(size);
-            expect(new Set(seen).size).to.equal(size);
-          },
-        ),
-        { numRuns: 30 },
-      );
-    });
-  }
-
-  it('needs few random draws to sample after most elements were deleted', () => {
-    const elements = new Elements(1, 100);
-    for (let n = 0; n < 10_000; n += 1) elements.add(String(n), '');
-    for (let n = 0; n < 9990; n += 1) elements.delete(String(n));
-    let draws = 0;
-    const drawn = elements.sample(5, (limit) => {
-      draws += 1;
-      return draws % limit;
-    });
-    expect(drawn).to.have.length(5);
-    expect(draws).to.be.below(50);
+  it('restore the iteration order of a small collection when removals are undone', () => {
+    fc.assert(
+      fc.property(fc.uniqueArray(fc.nat(49)), (indexes) => {
+        const elements = new Elements();
+        for (let at = 0; at < 50; at += 1) elements.set(`${at * 7}`, `${at}`);
+        const before = pairs(elements);
+        const taken = indexes.flatMap((at) => elements.take(`${at * 7}`) ?? []);
+        for (const { name, value, serial } of taken.reverse())
+          elements.restore(name, value, serial);
+        expect(pairs(elements)).to.deep.equal(before);
+      }),
+    );
   });
 
-  it('releases memory and preserves sort order when a large collection shrinks', () => {
-    const elements = new Elements(1, 100);
-    for (let n = 0; n < 50_000; n += 1) elements.add(String(n).padStart(5, '0'), '');
-    elements.ranked('name');
-    const peakBytes = elements.bytes;
-    for (let n = 0; n < 49_500; n += 1) elements.delete(String(n).padStart(5, '0'));
-    expect(elements.bytes).to.be.below(peakBytes / 10);
-    const [first] = elements.ranked('name').range(0, 1, false);
-    expect([elements.size, first?.name]).to.deep.equal([500, '49500']);
+  it('scan each lasting element exactly once, even if they move to pages meanwhile', () => {
+    const sizes = fc.integer({ min: 1, max: 700 });
+    fc.assert(
+      fc.property(sizes, sizes, (size, count) => {
+        const elements = new Elements(unorderedLayout, 7);
+        for (let n = 0; n < size; n += 1) elements.set(`stays ${n}`, '');
+        const seen: string[] = [];
+        let from = 0;
+        do {
+          const { next, page } = elements.page(from, count);
+          seen.push(...page.map(({ name }) => name).filter((name) => name.startsWith('stays')));
+          if (elements.size < size + 600)
+            for (let n = 0; n < 50; n += 1) elements.set(`comes ${from} ${n}`, '');
+          elements.remove(`comes ${from} 0`);
+          from = next;
+        } while (from !== 0);
+        expect([seen.length, new Set(seen).size]).to.deep.equal([size, size]);
+      }),
+      { numRuns: 15 },
+    );
   });
 
-  it('keeps memory bounded under churn when a few elements are never deleted', () => {
-    const elements = new Elements(1, 100);
-    const value = 'x'.repeat(100);
-    for (let n = 0; n < 60_000; n += 1) {
-      elements.set(String(n), value);
-      if (n >= 1000 && n % 1000 !== 0) elements.delete(String(n - 999));
+  it('sample distinct elements uniformly', () => {
+    for (const limits of [defaultPageLimits, { ...paged, maxPageEntries: 4 }]) {
+      const random = new SeededRandom(1);
+      const elements = new Elements(unorderedLayout, 1, limits);
+      for (let n = 0; n < 20; n += 1) elements.put(`${n}`, '');
+      const counts = new Array(20).fill(0);
+      for (let round = 0; round < 4000; round += 1) {
+        const names = new Set(
+          elements.sample(5, (limit) => random.below(limit)).map(({ name }) => name),
+        );
+        expect(names.size).to.equal(5);
+        for (const name of names) counts[Number(name)] += 1;
+      }
+      for (const count of counts) expect(count).to.be.within(880, 1120);
+      expect(elements.sample(30, (limit) => random.below(limit))).to.have.length(20);
     }
-    expect(elements.size).to.be.below(1200);
-    expect(elements.bytes).to.be.below(2 ** 20);
+  });
+
+  it('merge sparse pages', () => {
+    const elements = new Elements(listLayout, 0, paged);
+    for (let n = 0; n < 50_000; n += 1) elements.put(`${n}`.padStart(5, '0'), '');
+    for (let n = 0; n < 50_000; n += 1) if (n % 100 !== 0) elements.remove(`${n}`.padStart(5, '0'));
+    expect(elements.paged?.pager.dirtyPages).to.be.below(30);
   });
 });

@@ -242,7 +242,7 @@ describe('a ring transaction', () => {
     const pops = names.map((name) =>
       transactions.run(needs, (txn) => {
         const members = txn.elements(0, key, 'set');
-        members.pop([{ name, value: '', hash: 0 }], () => members.delete(name));
+        members.pop([{ name, value: '' }], () => members.delete(name));
       }),
     );
     await harness.time.run(Promise.all(pops));

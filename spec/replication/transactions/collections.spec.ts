@@ -1,7 +1,6 @@
 /** Tests collections on a real replica with a simulated disk. */
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { Elements } from '../../../lib/model/collections/elements.ts';
 import { DeadElementCleaner } from '../../../lib/storage/replica/dead-element-cleaner.ts';
 import { removeFlushedRecords } from '../../../lib/storage/replica/flushed-records.ts';
 import { ReplicaHarness, recordKeyOf } from '../../storage/replica/replica-harness.ts';
@@ -174,27 +173,6 @@ describe('collection elements', () => {
     await sizes(true);
     await carts.harness.crash('process');
     expect(await sizes(false)).to.deep.equal(names.map(() => 1));
-  });
-
-  it('are sorted before a sorted set grows large', async () => {
-    const { buildIndex } = Elements.prototype;
-    const sizes: number[] = [];
-    Elements.prototype.buildIndex = function (order) {
-      sizes.push(this.size);
-      return buildIndex.call(this, order);
-    };
-    try {
-      await carts.harness.run(
-        carts.transaction(['scores'], (txn) => {
-          const scores = txn.elements(0, Buffer.from('scores'), 'sortedSet');
-          for (let at = 0; at < 30_000; at += 1) scores.set(`${at}`, `${at % 7}`);
-          expect(scores.ranked('value').at(0)?.value).to.equal('0');
-        }),
-      );
-    } finally {
-      Elements.prototype.buildIndex = buildIndex;
-    }
-    expect(Math.max(...sizes)).to.be.at.most(10_000);
   });
 
   it('are rolled back in memory when their transaction fails', async () => {

@@ -52,7 +52,7 @@ class Owner extends LocalTransactionHarness {
       const elements = new Elements();
       for (const [name, value] of Object.entries(fields)) {
         writer.add(name, value);
-        elements.add(name, value);
+        elements.put(name, value);
       }
       writer.end();
       const snapshot = cart.newSnapshotId();

@@ -52,7 +52,7 @@ class CartHarness extends LocalTransactionHarness {
     return () =>
       this.cart((txn) => {
         const elements = new Elements();
-        for (const [name, value] of Object.entries(fields)) elements.add(name, value);
+        for (const [name, value] of Object.entries(fields)) elements.put(name, value);
         void txn.coordinator.update(0, key, { kind: 'delete' });
         return txn.elements(0, key, 'hash').fill(snapshot, elements);
       });

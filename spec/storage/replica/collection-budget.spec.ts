@@ -1,7 +1,10 @@
 /** Memory limits of collections on a replica: replicated growth, prefetching and parallel loads. */
+
 import { expect } from 'chai';
 import { noop } from '../../../lib/base/maybe-promise.ts';
-import { plainSibling } from '../../../lib/model/causal/record.ts';
+import { plainSibling, siblingKind } from '../../../lib/model/causal/record.ts';
+import { elementKinds } from '../../../lib/storage/engine/element-keys.ts';
+import { encodeCollectionMeta } from '../../../lib/storage/records/base-snapshots.ts';
 import { elementRecordKey, type RecordKey } from '../../../lib/storage/records/record-key.ts';
 import { Collection } from '../../../lib/storage/replica/collections/collection.ts';
 import { largeCollectionSize } from '../../../lib/storage/replica/collections/collection-discovery.ts';
@@ -49,29 +52,27 @@ describe('collection memory budget', () => {
     for (const meta of metas) await replicate(meta, 100);
     expect(cache().bytes).to.be.at.most(budgetBytes);
     for (const meta of metas) await replicate(meta, 101);
-    for (const meta of metas) expect(cache().findSummarized(meta)?.size ?? 101).to.equal(101);
+    for (const meta of metas) await harness.run(cache().load(meta, undefined));
+    expect(metas.map((meta) => cache().countOf(meta))).to.deep.equal(metas.map(() => 101));
   });
 
-  it('abandons an oversized preload at startup but completes a load that a command needs', async () => {
+  it('indexes a collection that exceeds the budget, and reopens it without reading its rows', async () => {
     const meta = recordKeyOf('large');
+    const dot = { actor: 2, timestamp: 1 };
+    const sibling = {
+      ...plainSibling(dot, encodeCollectionMeta(elementKinds.hash, [])),
+      kind: siblingKind.collection,
+    };
+    await harness.run(harness.replica.merge(meta, { vv: [dot], siblings: [sibling] }));
     await replicate(meta, largeCollectionSize);
-    await harness.crash();
-    await harness.run(harness.store.verified);
-    await harness.time.advance(10_000);
-    expect(cache().bytes).to.be.at.most(budgetBytes);
-    expect(rowsRead).to.be.within(1, 3000);
-    cache().loadInBackground(meta, undefined);
-    expect(cache().isLoading(meta), 'a second attempt').to.equal(false);
-    await harness.run(cache().load(meta, undefined));
-    expect(cache().countOf(meta)).to.equal(largeCollectionSize);
-  });
-
-  it('abandons an oversized background load triggered by a point lookup', async () => {
-    const meta = recordKeyOf('large');
-    await replicate(meta, 3000);
-    cache().loadInBackground(meta, undefined);
-    await harness.time.advance(10_000);
-    expect(cache().bytes).to.be.at.most(budgetBytes);
+    for (const isRestarted of [false, true]) {
+      await harness.time.advance(15_000);
+      if (isRestarted) expect(rowsRead).to.equal(0);
+      expect(cache().countOf(meta)).to.equal(largeCollectionSize);
+      expect(cache().bytes).to.be.at.most(budgetBytes);
+      rowsRead = 0;
+      await harness.crash();
+    }
   });
 
   it('limits the rows held by concurrent loads', async () => {

@@ -33,9 +33,16 @@ describe('CollectionLoader', () => {
         if (appliedInSteps === 2000) for (const name of ['0', '2999']) write(name, 'later');
       }
     };
-    const deps = { runInSlices, onLargeLoad: noop, onCorruption: noop };
-    const loader = new CollectionLoader(harness.store, deps, meta, collection);
-    const read = loader.read([]);
+    const deps = {
+      runInSlices,
+      onLargeLoad: noop,
+      onCorruption: noop,
+      readRow: () => undefined,
+      yieldToOthers: async () => {},
+    };
+    const { indexes } = harness.replica.elements.collections;
+    const loader = new CollectionLoader(harness.store, deps, meta, collection, indexes);
+    const read = loader.read();
     for (let name = 0; name < 3000; name += 1) write(`${name}`, 'first');
     expect(await harness.run(read)).to.equal(collection);
     expect(appliedInSteps).to.equal(3000);

@@ -21,7 +21,7 @@ function emptyCollections(): CollectionManager {
     flushed: () => flushed,
     mayHoldElements: () => false,
   };
-  return new CollectionManager({} as Store, options as CollectionManagerOptions);
+  return new CollectionManager({ derived: {} } as Store, options as CollectionManagerOptions);
 }
 
 function use(
@@ -37,22 +37,6 @@ function use(
 }
 
 describe('collection cache', () => {
-  it('keeps an oversized collection cached while small ones are added', () => {
-    const collections = emptyCollections();
-    const large = use(collections, 'large', 2000);
-    expect(collections.bytes).to.be.above(2 * maxBytes);
-    for (let n = 0; n < 20; n += 1) use(collections, `small:${n}`, 1);
-    expect(use(collections, 'large', 0)).to.equal(large);
-  });
-
-  it('evicts an unused oversized collection once other collections fill the budget', () => {
-    const collections = emptyCollections();
-    const large = use(collections, 'large', 2000);
-    for (let n = 0; n < 1000; n += 1) use(collections, `small:${n}`, 1);
-    expect(collections.bytes).to.be.below(maxBytes + 2000);
-    expect(use(collections, 'large', 0)).not.to.equal(large);
-  });
-
   it('keeps a recently used collection while evicting others to stay within budget', () => {
     const collections = emptyCollections();
     const used = use(collections, 'used', 100);

@@ -139,6 +139,7 @@ export class ReplicaHarness {
   }
 
   async end(): Promise<void> {
+    await this.run(this.replica.stop());
     await this.run(this.store.close());
   }
 
@@ -185,6 +186,7 @@ export class ReplicaHarness {
     clock.advanceTo(ceiling);
     const bytes = await this.run(readNodeMetadata(store, flushMetaName));
     replica.restoreFlushed(bytes ? FlushTimestamps.decode(bytes) : FlushTimestamps.none(databases));
+    await this.run(replica.start());
     hints.start();
   }
 }

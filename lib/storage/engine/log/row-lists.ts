@@ -1,7 +1,7 @@
 /**
  * Supports range reads of the unordered object buffer by grouping rows into many short lists:
- * records by slot, and cleanup index entries by time, in 128 ms spans. A key range of either kind
- * maps to a sequence of lists.
+ * records and key list entries by slot, and cleanup index entries by time, in 128 ms spans. A key
+ * range of any of these maps to a sequence of lists.
  */
 import { emptyBytes, readU32 } from '../../../base/bytes.ts';
 import { slotCount } from '../../../model/ring/slots.ts';
@@ -16,7 +16,8 @@ const cleanupIndexCount = 1 + keyFamilies.deleted - keyFamilies.expires;
 /** Cursor windows over records are small because clients often read only a few. */
 const recordWindowRows = 256;
 const cleanupWindowRows = 1000;
-export const rowListCount: number = slotCount + cleanupIndexCount * spanLists;
+const firstKeyList = slotCount + cleanupIndexCount * spanLists;
+export const rowListCount: number = firstKeyList + slotCount;
 
 /**
  * Returns the list for the row whose key starts at offset `at`, or -1 if its key family has no
@@ -25,6 +26,7 @@ export const rowListCount: number = slotCount + cleanupIndexCount * spanLists;
 export function rowListOf(bytes: Buffer, at: number): number {
   const family = bytes[at] as number;
   if (family === keyFamilies.data) return slotOfKey(bytes, at);
+  if (family === keyFamilies.keyList) return firstKeyList + (slotOfKey(bytes, at + 1) % slotCount);
   if (!isCleanupIndex(family)) return -1;
   return listOfSpan(family, readU32(bytes, at + 3) >>> spanBits);
 }
@@ -50,7 +52,7 @@ export interface RowListRange {
 
 /**
  * Maps a key range to lists. Returns 'long' if a time range would wrap around the lists, or
- * undefined if the range covers neither records nor a cleanup index.
+ * undefined if the range has no lists.
  */
 export function rowListsForRange({ from, to }: KeyRange): RowListRange | 'long' | undefined {
   const family = from[0] as number;
@@ -62,6 +64,15 @@ export function rowListsForRange({ from, to }: KeyRange): RowListRange | 'long' 
     return {
       ...{ first: slotOfKey(from), last, windowRows: recordWindowRows, startOf },
       rowListOf: (slot) => slot,
+    };
+  }
+  if (family === keyFamilies.keyList && from.length > 3 && from[1] === to[1] && !reachesFamilyEnd) {
+    const last = to.length > 3 ? Math.min(slotOfKey(to, 1), slotCount - 1) : slotCount - 1;
+    const startOf = (slot: number): Buffer =>
+      Buffer.of(family, from[1] as number, slot >>> 8, slot);
+    return {
+      ...{ first: slotOfKey(from, 1), last, windowRows: recordWindowRows, startOf },
+      rowListOf: (slot) => firstKeyList + slot,
     };
   }
   if (!isCleanupIndex(family)) return undefined;

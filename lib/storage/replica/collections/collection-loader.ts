@@ -1,25 +1,28 @@
 /**
- * Loads a collection's elements from storage without blocking writes. Concurrent changes are
- * buffered and applied at the end.
+ * Loads a collection from its index, or else from all its rows, without blocking writes. Concurrent
+ * changes are buffered and applied at the end.
  */
 
 import { ownedCopy } from '../../../base/bytes.ts';
+import { notLoaded } from '../../../base/errors.ts';
 import { hashableKey } from '../../../base/hashable.ts';
-import { Deferred, isPromise, type MaybePromise, noop } from '../../../base/maybe-promise.ts';
+import { Deferred, type MaybePromise, noop } from '../../../base/maybe-promise.ts';
 import type { Dot } from '../../../model/causal/version-vector.ts';
 import { chunkRange, elementRange, isChunkKey } from '../../engine/element-keys.ts';
 import type { KeyRange, StorageEntry } from '../../engine/storage.ts';
 import type { Store } from '../../engine/store.ts';
 import { isChunkReferenced } from '../../records/base-snapshots.ts';
 import { childRecordKey, type RecordKey } from '../../records/record-key.ts';
+import type { IndexManager } from '../indexes/index-manager.ts';
 import type { PendingWrite } from '../rows/overlay.ts';
 import type { Collection } from './collection.ts';
 import { largeCollectionSize } from './collection-discovery.ts';
-import type { LoadBudget } from './load-budget.ts';
+import { recoverIndex } from './index-recovery.ts';
 
 export interface CollectionLoaderDeps {
   /** Runs all steps, yielding to the event loop between time slices. */
   runInSlices(steps: Iterable<void>): Promise<void>;
+  yieldToOthers(): PromiseLike<void>;
   /**
    * Signals that a large collection is loading until the promise settles, so that other background
    * work can wait.
@@ -30,15 +33,20 @@ export interface CollectionLoaderDeps {
    * so it must start a new epoch.
    */
   onCorruption(): void;
+  /** Returns an element's latest row, an empty buffer if it is absent, or undefined on failure. */
+  readRow(element: RecordKey): Buffer | undefined;
 }
 
 interface Change {
   readonly storageKey: Buffer;
   /** The new row, or undefined if it was deleted. */
-  readonly row: Buffer | undefined;
+  readonly row: Buffer | 'long' | undefined;
 }
 
+/** A longer row is read again instead of being kept until the end of the load. */
+const maxBufferedRowBytes = 512;
 const pageRows = 1000;
+const longLoadBytes = 4 * 1024 * 1024;
 const chunksPerPage = 4;
 const maxCorruptRows = 1000;
 /** Buffered changes up to this number are applied in a single tick. */
@@ -47,15 +55,15 @@ const maxFinalChanges = 1000;
 export class CollectionLoader {
   /** Resolves when the load has finished. */
   readonly done = new Deferred<void>();
-  /** The load is abandoned above this size. Unlimited once a command waits for it. */
-  maxBytes = Number.POSITIVE_INFINITY;
-  /** The size at which it was abandoned; 0 if it was not. */
-  abandonedAtBytes = 0;
-  readonly #budget: LoadBudget | undefined;
+  /** Resolves if the load turns out to take long. */
+  readonly isLong = new Deferred<void>();
+  rowsRead = 0;
+  bytesRead = 0;
+  readonly #indexes: IndexManager;
   readonly #store: Store;
   readonly #deps: CollectionLoaderDeps;
   readonly #meta: RecordKey;
-  readonly #collection: Collection;
+  #collection: Collection;
   /** Changes made during the load, by element ID. */
   #changes = new Map<string, Change>();
   /**
@@ -63,6 +71,7 @@ export class CollectionLoader {
    * chunks still apply to those elements.
    */
   readonly #pendingDeletes = new Set<string>();
+  readonly #chunkCommits: PromiseLike<void>[] = [];
   /** The latest metadata row, if it changed during the load. */
   #metaRow: Buffer | undefined;
   /**
@@ -77,39 +86,44 @@ export class CollectionLoader {
     deps: CollectionLoaderDeps,
     meta: RecordKey,
     collection: Collection,
-    budget?: LoadBudget,
+    indexes: IndexManager,
   ) {
-    this.#budget = budget;
+    this.#indexes = indexes;
     this.#store = store;
     this.#deps = deps;
     this.#meta = meta;
     this.#collection = collection;
   }
 
-  /**
-   * Returns the up-to-date collection, or undefined if it must be loaded again. `pending` lists its
-   * uncommitted element rows.
-   */
-  async read(pending: readonly PendingWrite[]): Promise<Collection | undefined> {
+  /** Must be called at once, with the collection's uncommitted element rows. */
+  begin(pending: readonly PendingWrite[]): void {
     const metaKeyBytes = this.#meta.storageKey.length;
-    const chunkCommits: PromiseLike<void>[] = [];
     for (const write of pending) {
       const { recordKey, row } = write;
       if (row.length === 0) this.#pendingDeletes.add(recordKey.id);
       else if (isChunkKey(recordKey.storageKey, metaKeyBytes))
-        chunkCommits.push(write.afterCommit(undefined));
+        this.#chunkCommits.push(write.afterCommit(undefined));
       else this.#bufferChange(recordKey, row);
     }
-    // Chunks are loaded first and only from storage, so wait for them to commit.
-    if (chunkCommits.length > 0) await Promise.all(chunkCommits);
-    const admitted = this.#budget?.start(this);
-    if (isPromise(admitted)) await admitted;
+  }
+
+  /** Returns the up-to-date collection, or undefined if it must be loaded again. */
+  async read(): Promise<Collection | undefined> {
     try {
-      await this.#readAll();
-    } finally {
-      this.#budget?.finish(this);
+      return await this.#read();
+    } catch (error) {
+      if (error !== notLoaded) throw error;
+      await this.#store.available();
+      return undefined;
     }
-    if (this.abandonedAtBytes > 0) return undefined;
+  }
+
+  async #read(): Promise<Collection | undefined> {
+    // Chunks are loaded first and only from storage, so wait for them to commit.
+    if (this.#chunkCommits.length > 0) await Promise.all(this.#chunkCommits);
+    const indexed = this.#indexes.directory.get(this.#meta) && (await this.#recoverIndex());
+    if (indexed === undefined) await this.#readAll();
+    else this.#collection = indexed;
     // Catch up in time slices while the backlog shrinks. Then apply the rest at once, even if that
     // blocks clients.
     for (let before = Number.POSITIVE_INFINITY; this.#changes.size < before; ) {
@@ -126,13 +140,26 @@ export class CollectionLoader {
     return isCurrent && !this.#isInvalid ? collection : undefined;
   }
 
+  #recoverIndex(): Promise<Collection | undefined> {
+    const pause = async (): Promise<void> => {
+      await this.#deps.yieldToOthers();
+      await this.#indexes.throttle();
+    };
+    const deps = { store: this.#store, indexes: this.#indexes, pause };
+    return recoverIndex(deps, this.#meta, this.#collection);
+  }
+
   /** Applies the buffered changes, yielding after each one. */
   *#applyChanges(): Generator<void> {
     const changes = this.#changes;
     this.#changes = new Map();
     const metaKeyBytes = this.#meta.storageKey.length;
     for (const { storageKey, row } of changes.values()) {
-      this.#collection.applyRow(storageKey, metaKeyBytes, row);
+      const latest =
+        row === 'long' ? this.#deps.readRow(childRecordKey(this.#meta, storageKey)) : row;
+      if (latest === undefined && row !== undefined) throw notLoaded;
+      // A row that has been deleted since is in the next round of changes.
+      if (latest?.length !== 0) this.#collection.applyRow(storageKey, metaKeyBytes, latest);
       yield;
     }
   }
@@ -152,7 +179,8 @@ export class CollectionLoader {
   }
 
   #bufferChange({ id, storageKey }: RecordKey, row: Buffer | undefined): void {
-    this.#changes.set(id, { storageKey: ownedCopy(storageKey), row });
+    const isLong = row !== undefined && row.length > maxBufferedRowBytes;
+    this.#changes.set(id, { storageKey: ownedCopy(storageKey), row: isLong ? 'long' : row });
   }
 
   /** Records a concurrent write to the metadata row. `row` is undefined if it was removed. */
@@ -187,7 +215,7 @@ export class CollectionLoader {
         if (!isBeingDeleted) collection.loadRow(key, storageKey.length, value);
       }
     });
-    if (this.abandonedAtBytes === 0) await runInSlices(collection.finishLoad());
+    await runInSlices(collection.finishLoad());
   }
 
   /** Passes the intact rows of a range to `take`, one page at a time. */
@@ -196,7 +224,7 @@ export class CollectionLoader {
     count: number,
     take: (rows: readonly StorageEntry[]) => MaybePromise<void>,
   ): Promise<void> {
-    if (this.abandonedAtBytes > 0) return;
+    if (this.#isInvalid) return;
     const cursor = this.#store.cursor(range);
     // Fetch the next page while the current one is being processed.
     let page = cursor.next(count);
@@ -209,18 +237,27 @@ export class CollectionLoader {
         if (intact.length < rows.length)
           this.#skipCorrupt(rows.filter((row) => !intact.includes(row)));
         await take(intact);
-        const { bytes } = this.#collection;
-        if (bytes > this.maxBytes) {
-          this.abandonedAtBytes = bytes;
-          break;
-        }
-        const resumed = this.#budget?.grow(this, bytes);
-        if (isPromise(resumed)) await resumed;
+        this.rowsRead += rows.length;
+        for (const { value } of rows) this.bytesRead += value.length;
+        if (this.#isInvalid) break;
+        if (this.bytesRead > longLoadBytes) this.isLong.resolve();
+        if (this.#attachPages()) await this.#indexes.throttle();
       }
     } finally {
       await page.then(noop, noop);
       await cursor.close();
     }
+  }
+
+  /** Returns true if the collection is in pages. */
+  #attachPages(): boolean {
+    const owner = this.#collection;
+    let isPaged = false;
+    owner.forEachPaged((kind, elements) => {
+      this.#indexes.attach({ meta: this.#meta, kind, elements, owner });
+      isPaged = true;
+    });
+    return isPaged;
   }
 
   #skipCorrupt(corrupt: readonly StorageEntry[]): void {

@@ -4,10 +4,10 @@
  */
 
 import { ownedCopy } from '../../../base/bytes.ts';
-import { StoreError } from '../../../base/errors.ts';
-import { LinkedMap } from '../../../base/linked-map.ts';
-import { type MaybePromise, noop, runWithCallbacks } from '../../../base/maybe-promise.ts';
-import type { Timestamp } from '../../../model/causal/hybrid-clock.ts';
+import { notLoaded, StoreError } from '../../../base/errors.ts';
+import { type MaybePromise, noop } from '../../../base/maybe-promise.ts';
+import type { System } from '../../../base/runtime/interfaces.ts';
+import { WeightedSemaphore } from '../../../base/runtime/weighted-semaphore.ts';
 import { isChunkKey } from '../../engine/element-keys.ts';
 import type { Store } from '../../engine/store.ts';
 import { isChunkReferenced } from '../../records/base-snapshots.ts';
@@ -15,15 +15,18 @@ import type { FlushTimestamps } from '../../records/flush-timestamps.ts';
 import { activeSnapshotsInRow, storedCollectionKind } from '../../records/meta-row.ts';
 import { parentRecordKey, type RecordKey, topLevelKeyId } from '../../records/record-key.ts';
 import { readRecordStatus, versionVectorIn } from '../../records/stored-record.ts';
+import { defaultIndexLimits, type IndexLimits, IndexManager } from '../indexes/index-manager.ts';
 import type { PendingWrite } from '../rows/overlay.ts';
 import { Collection } from './collection.ts';
 import { type CachedCollection, CollectionCache } from './collection-cache.ts';
 import { CollectionLoader, type CollectionLoaderDeps } from './collection-loader.ts';
-import { LoadBudget } from './load-budget.ts';
 import { LoadRateLimiter } from './load-rate-limiter.ts';
 
 export interface CollectionManagerOptions extends CollectionLoaderDeps {
+  readonly system: System;
+  /** The budget that small collections and pages share. */
   readonly maxBytes: number;
+  readonly indexLimits?: IndexLimits | undefined;
   flushed(): FlushTimestamps;
   /** Returns the uncommitted element rows of a collection. */
   pendingElementsOf(meta: RecordKey): readonly PendingWrite[];
@@ -31,44 +34,58 @@ export interface CollectionManagerOptions extends CollectionLoaderDeps {
   mayHoldElements(meta: RecordKey): boolean;
 }
 
-/** Lower bound of the limits on loads, which keeps them useful with a tiny cache. */
-const minLoadBytes = 2 * 1024 * 1024;
-/** Number of keys that are remembered as too large to prefetch. */
-const maxAbandoned = 10_000;
+/** The memory of a load: a small collection, and two pages of rows. Loads get half of the budget. */
+const loadBytes = 256 * 1024;
+const minConcurrentLoads = 8;
+/** With a tiny cache, collections move to pages once they take this share of it. */
+const maxSmallShare = 1 / 32;
 /** Loading this many bytes costs about as much as loading one more row. */
 const rowCostBytes = 1024;
 
 export class CollectionManager {
+  readonly indexes: IndexManager;
   readonly #store: Store;
   readonly #options: CollectionManagerOptions;
   readonly #cache: CollectionCache;
   readonly #loadLimiter = new LoadRateLimiter();
-  readonly #budget: LoadBudget;
-  /** The sizes at which prefetches were abandoned, by key id. */
-  readonly #abandoned = new LinkedMap<string, number>();
+  readonly #loadSlots: WeightedSemaphore;
+  readonly #limits: IndexLimits;
   /** Loads in progress, by key ID. */
   readonly #loaders = new Map<string, CollectionLoader>();
 
   constructor(store: Store, options: CollectionManagerOptions) {
     this.#store = store;
     this.#options = options;
-    this.#cache = new CollectionCache(options.maxBytes);
-    this.#budget = new LoadBudget(Math.max(options.maxBytes / 2, minLoadBytes));
+    const { maxBytes, readRow, system } = options;
+    const maxSmallBytes = Math.min(defaultIndexLimits.maxSmallBytes, maxBytes * maxSmallShare);
+    this.#limits = options.indexLimits ?? { ...defaultIndexLimits, maxSmallBytes };
+    // Each of the two caches is entitled to half of the budget, and may use what the other leaves.
+    const leftBy = ({ bytes }: { bytes: number }): number =>
+      Math.max(maxBytes / 2, maxBytes - bytes);
+    this.#cache = new CollectionCache({
+      maxBytes: () => leftBy(this.indexes.cache),
+      mayEvict: (collection) => this.#mayEvict(collection),
+    });
+    this.indexes = new IndexManager({
+      store,
+      system,
+      readRow,
+      limits: this.#limits,
+      maxBytes: () => leftBy(this.#cache),
+      cached: (meta) => this.peek(meta),
+      isLoading: (meta) => this.isLoading(meta),
+      onMaintained: () => this.#trim(),
+    });
+    this.#loadSlots = new WeightedSemaphore(Math.max(minConcurrentLoads, maxBytes / 2 / loadBytes));
   }
 
   get bytes(): number {
-    return this.#cache.bytes;
+    return this.#cache.bytes + this.indexes.cache.bytes;
   }
 
-  /** True if less than half of the collection cache is in use. */
-  get hasSpareCapacity(): boolean {
-    return this.#cache.bytes < this.#options.maxBytes / 2;
-  }
-
-  /** How many elements of a key are in memory. */
+  /** Returns the number of elements of a cached collection, or else 0. */
   countOf(meta: RecordKey): number {
-    const collection = this.#cache.get(meta)?.collection;
-    return collection === undefined || collection.summary !== undefined ? 0 : collection.size;
+    return this.#cache.get(meta)?.collection.size ?? 0;
   }
 
   /** Returns the corrupt rows found while loading the collection, or none if it is not cached. */
@@ -87,19 +104,7 @@ export class CollectionManager {
 
   /** Returns the cached collection, if any, without marking it as recently used. */
   peek(meta: RecordKey): Collection | undefined {
-    const collection = this.#cache.count === 0 ? undefined : this.#validEntry(meta)?.collection;
-    return collection?.summary === undefined ? collection : undefined;
-  }
-
-  /**
-   * Returns the collection if only its summary is cached, and marks it as used. `peek`, `find` and
-   * `needsLoad` treat such a key as not cached.
-   */
-  findSummarized(meta: RecordKey): Collection | undefined {
-    const entry = this.#cache.count === 0 ? undefined : this.#validEntry(meta);
-    if (entry?.collection.summary === undefined) return undefined;
-    entry.wasUsed = true;
-    return entry.collection;
+    return this.#cache.count === 0 ? undefined : this.#validEntry(meta)?.collection;
   }
 
   /**
@@ -108,15 +113,14 @@ export class CollectionManager {
    */
   find(meta: RecordKey, row: Buffer | undefined): Collection | undefined {
     const entry = this.#validEntry(meta);
-    if (entry !== undefined && entry.collection.summary === undefined) {
+    if (entry !== undefined) {
       entry.wasUsed = true;
       return entry.collection;
     }
-    const flushTimestamp = this.#options.flushed().of(meta.db);
     const mayHoldElements = this.#options.mayHoldElements(meta);
     const isString = row !== undefined && holdsString(row);
     if (mayHoldElements && !isString) return undefined;
-    const collection = createEmptyCollection(meta, row, flushTimestamp);
+    const collection = this.#createEmpty(meta, row);
     // A string may hide concurrently written elements. Skip caching in that case so that they can
     // be loaded later.
     if (!mayHoldElements) this.#cache.put(meta, collection);
@@ -149,59 +153,27 @@ export class CollectionManager {
   }
 
   #loadOnDemand(meta: RecordKey, row: Buffer | undefined): MaybePromise<void> {
-    const loader = this.#loaders.get(meta.id) ?? this.#startLoad(meta, row && ownedCopy(row));
-    loader.maxBytes = Number.POSITIVE_INFINITY;
-    return loader.done;
-  }
-
-  /** Loads a collection that no command waits for, if it fits into the free part of the budget. */
-  preload(meta: RecordKey, row: Buffer | undefined): MaybePromise<void> {
-    return this.#prefetch(meta, row, this.#options.maxBytes - this.#cache.bytes);
-  }
-
-  /** True if the last prefetch of this key exceeded its limit. */
-  isTooLarge({ id }: RecordKey): boolean {
-    return this.#abandoned.has(id);
-  }
-
-  #prefetch(meta: RecordKey, row: Buffer | undefined, availableBytes: number): MaybePromise<void> {
-    if (this.find(meta, row) !== undefined) return undefined;
-    const running = this.#loaders.get(meta.id);
-    if (running !== undefined) return running.done;
-    const maxBytes = Math.max(availableBytes, minLoadBytes);
-    // Retry only if much more memory is available than last time.
-    if (maxBytes < 1.5 * (this.#abandoned.get(meta.id) ?? 0)) return undefined;
-    const loader = this.#startLoad(meta, row && ownedCopy(row));
-    loader.maxBytes = maxBytes;
-    return loader.done;
+    return (this.#loaders.get(meta.id) ?? this.#startLoad(meta, row && ownedCopy(row))).done;
   }
 
   /**
    * Called after a point lookup of an element. May start loading its collection in the background.
    */
   loadInBackground(meta: RecordKey, row: Buffer | undefined): void {
-    if (this.isLoading(meta)) return;
+    if (this.isLoading(meta) || this.find(meta, row) !== undefined) return;
     // Loads in flight may already have claimed the free space.
-    const hasSpareCapacity = this.hasSpareCapacity && !this.#budget.isContended;
-    if (!hasSpareCapacity && !this.#loadLimiter.tryAdmit()) return;
-    const ended = hasSpareCapacity ? noop : () => this.#loadLimiter.loaded(this.#costInRows(meta));
-    runWithCallbacks(() => this.#prefetch(meta, row, this.#options.maxBytes), ended, ended);
-  }
-
-  /** The cost of the last load of a key. Large rows count as several. */
-  #costInRows(meta: RecordKey): number {
-    const bytes = this.#abandoned.get(meta.id) ?? this.#cache.get(meta)?.bytes ?? 0;
-    return Math.max(this.countOf(meta), Math.floor(bytes / rowCostBytes));
+    const isFree = this.bytes + this.#loaders.size * loadBytes < this.#options.maxBytes / 2;
+    if (!isFree && !this.#loadLimiter.tryAdmit()) return;
+    const loader = this.#startLoad(meta, row && ownedCopy(row));
+    const cost = (): number =>
+      Math.max(loader.rowsRead, Math.floor(loader.bytesRead / rowCostBytes));
+    const ended = isFree ? noop : () => this.#loadLimiter.loaded(cost());
+    loader.done.listen(ended, ended);
   }
 
   /** See `CollectionCache.warm`. */
   warm(hashes: Uint32Array): void {
     this.#cache.warm(hashes);
-  }
-
-  /** See `CollectionCache.shrinkPinned`. */
-  shrinkPinned(meta: RecordKey): void {
-    this.#cache.shrinkPinned(meta);
   }
 
   /** Protects these collections from eviction until the returned function is called. */
@@ -232,14 +204,40 @@ export class CollectionManager {
       if (isReferenced && !recordKey.isNew) collection.isStale = true;
       return;
     }
-    if (recordKey.appliedTo !== collection && !collection.isNoChange(row, previous)) {
-      if (collection.summary === undefined)
+    if (recordKey.appliedTo === collection) collection.hasUnwrittenChanges = false;
+    else if (!collection.isStale && !collection.isNoChange(row, previous)) {
+      try {
         collection.applyRow(recordKey.storageKey, metaKeyBytes, row);
-      else collection.isStale = true;
+      } catch (error) {
+        if (error !== notLoaded) throw error;
+        collection.isStale = true;
+      }
     }
     recordKey.appliedTo = undefined;
     collection.lastUncommitted = recordKey;
+    this.#onChanged(meta, entry);
+  }
+
+  #onChanged(meta: RecordKey, entry: CachedCollection): void {
+    if (entry.collection.needsAttaching) this.#attachPages(meta, entry.collection);
     this.#cache.updateSize(entry);
+  }
+
+  #attachPages(meta: RecordKey, owner: Collection): void {
+    owner.forEachPaged((kind, elements) => this.indexes.attach({ meta, kind, elements, owner }));
+  }
+
+  #mayEvict(collection: Collection): boolean {
+    let mayEvict = true;
+    collection.forEachPaged((_, elements) => {
+      mayEvict &&= this.indexes.mayEvict(elements, collection);
+    });
+    return mayEvict;
+  }
+
+  #trim(): void {
+    this.#cache.trim();
+    this.indexes.cache.trim();
   }
 
   /** Growth is checked against the budget here, because no transaction is half applied. */
@@ -247,14 +245,14 @@ export class CollectionManager {
     const collection = this.#cache.get(parentRecordKey(recordKey))?.collection;
     // Drop the reference, because the key would pin a pooled buffer shared with many others.
     if (collection?.lastUncommitted === recordKey) collection.lastUncommitted = undefined;
-    this.#cache.trim();
+    if (collection !== undefined) this.indexes.afterCommit(collection);
+    this.#trim();
   }
 
   /** Applies a new row for a key that is or was a collection. */
   metaChanged(meta: RecordKey, row: Buffer | undefined): void {
     const { id, db } = meta;
     this.#loaders.get(id)?.metaChanged(row);
-    if (row === undefined || storedCollectionKind(row) === 0) this.#abandoned.delete(id);
     const entry = this.#cache.get(meta);
     if (entry === undefined) return;
     const { collection } = entry;
@@ -265,7 +263,7 @@ export class CollectionManager {
     if (!next) this.#cache.drop(meta);
     else {
       entry.collection = next;
-      this.#cache.updateSize(entry);
+      this.#onChanged(meta, entry);
     }
   }
 
@@ -310,16 +308,17 @@ export class CollectionManager {
 
   #startLoad(meta: RecordKey, row: Buffer | undefined): CollectionLoader {
     const { id } = meta;
-    const collection = createEmptyCollection(meta, row, this.#options.flushed().of(meta.db));
-    const loader = new CollectionLoader(this.#store, this.#options, meta, collection, this.#budget);
+    const collection = this.#createEmpty(meta, row);
+    const loader = new CollectionLoader(this.#store, this.#options, meta, collection, this.indexes);
     this.#loaders.set(id, loader);
-    loader.read(this.#options.pendingElementsOf(meta)).then(
+    loader.begin(this.#options.pendingElementsOf(meta));
+    this.#admit(loader).then(
       (read) => {
         this.#loaders.delete(id);
-        this.#recordAbandoned(id, loader.abandonedAtBytes);
         if (read !== undefined) {
-          // Readers must still wait for the commit of an element that was added to the summary.
+          // Readers must still wait for the commit of an element that a stale copy has seen.
           read.lastUncommitted = this.#cache.get(meta)?.collection.lastUncommitted;
+          this.#attachPages(meta, read);
           this.#cache.put(meta, read);
         }
         loader.done.resolve();
@@ -336,22 +335,21 @@ export class CollectionManager {
     return loader;
   }
 
-  #recordAbandoned(id: string, bytes: number): void {
-    if (bytes === 0) this.#abandoned.delete(id);
-    else this.#abandoned.set(id, bytes);
-    const { size, oldest } = this.#abandoned;
-    if (size > maxAbandoned && oldest !== undefined) this.#abandoned.delete(oldest.key);
+  /** A long load gives up its slot, so that short ones do not wait for it. */
+  #admit(loader: CollectionLoader): Promise<Collection | undefined> {
+    return new Promise((resolve, reject) => {
+      void this.#loadSlots.run(1, () =>
+        Promise.race([loader.read().then(resolve, reject), loader.isLong]),
+      );
+    });
   }
-}
 
-/** Creates an empty collection from the key's metadata row. */
-function createEmptyCollection(
-  { hash32 }: RecordKey,
-  row: Buffer | undefined,
-  flushTimestamp: Timestamp,
-): Collection {
-  const vv = row && versionVectorIn(row);
-  return new Collection(flushTimestamp, hash32, vv, row && activeSnapshotsInRow(row));
+  /** Creates an empty collection from the key's metadata row. */
+  #createEmpty({ db, hash32 }: RecordKey, row: Buffer | undefined): Collection {
+    const flushTimestamp = this.#options.flushed().of(db);
+    const [vv, snapshots] = [row && versionVectorIn(row), row && activeSnapshotsInRow(row)];
+    return new Collection(flushTimestamp, hash32, vv, snapshots, this.#limits);
+  }
 }
 
 function holdsString(row: Buffer): boolean {

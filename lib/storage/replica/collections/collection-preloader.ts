@@ -1,8 +1,6 @@
 /**
- * Preloads large collections, which take seconds to load, before a client needs them: after
- * startup, and on other replicas while the preferred coordinator is using the key. Collections load
- * one at a time, and only while more than half of the collection cache is free. A load that
- * outgrows the free memory is abandoned.
+ * Opens large collections before a client needs them, one at a time. This builds their index if they
+ * have none, as after an upgrade or a transfer, and otherwise shortens its journal.
  */
 import { type MaybePromise, noop } from '../../../base/maybe-promise.ts';
 import { copyRecordKey, type RecordKey } from '../../records/record-key.ts';
@@ -12,8 +10,6 @@ import type { CollectionManager } from './collection-manager.ts';
 
 /** Maximum number of keys queued for preloading. Further keys are loaded on demand. */
 const maxWaiting = 100;
-/** The queue is discarded after this many keys did not fit: each wastes a full budget of reads. */
-const maxMisses = 3;
 
 export class CollectionPreloader {
   /** Called after each collection is preloaded. The next load waits for the result. */
@@ -36,20 +32,17 @@ export class CollectionPreloader {
   /** Queues a collection for preloading if it is large. `elements` is a lower bound on its size. */
   request(meta: RecordKey, elements = largeCollectionSize): void {
     if (elements < largeCollectionSize || this.#waiting.size >= maxWaiting) return;
-    if (this.#collections.countOf(meta) > 0 || !this.#collections.hasSpareCapacity) return;
+    if (this.#collections.countOf(meta) > 0) return;
     this.#waiting.set(meta.id, copyRecordKey(meta));
     if (!this.#isLoading) this.#readAll().then(noop, noop);
   }
 
   async #readAll(): Promise<void> {
     this.#isLoading = true;
-    let misses = 0;
     try {
       for (const [id, meta] of this.#waiting) {
-        if (this.#collections.hasSpareCapacity) await this.#read(meta);
+        await this.#read(meta);
         this.#waiting.delete(id);
-        if (this.#collections.isTooLarge(meta)) misses += 1;
-        if (misses === maxMisses) break;
       }
     } finally {
       this.#waiting.clear();
@@ -60,7 +53,7 @@ export class CollectionPreloader {
   async #read(meta: RecordKey): Promise<void> {
     const started = await this.#rows.withKeys([meta], (find) => {
       const row = find(meta);
-      return { done: row && this.#collections.preload(meta, nonEmpty(row)) };
+      return { done: row && this.#collections.load(meta, nonEmpty(row)) };
     });
     await started.done;
     await this.onLoaded(meta);

@@ -1,12 +1,11 @@
 /**
- * This replica's in-memory copy of one collection, cached while the key is in use. On disk each
- * element is a separate record, so the cost of a write does not depend on the collection's size.
+ * This replica's view of one collection, cached while the key is in use. On disk each element is a
+ * separate record. A small collection is loaded whole, and a large one has an index (../indexes).
  *
  * An element is dead once the key's version vector covers it. Deleting a collection of any size is
  * therefore one write, and elements added concurrently survive the delete (rule: collection merge).
  */
 
-import { assert } from '../../../base/assert.ts';
 import { readLatin1 } from '../../../base/bytes.ts';
 import { consumePrefetched } from '../../../base/prefetch.ts';
 import type { Timestamp } from '../../../model/causal/hybrid-clock.ts';
@@ -27,14 +26,15 @@ import {
 } from '../../../model/causal/version-vector.ts';
 import { withoutFlushed } from '../../../model/causal/visibility.ts';
 import { Elements } from '../../../model/collections/elements.ts';
-import type { ElementOrder } from '../../../model/collections/ordering.ts';
-import { elementKinds } from '../../engine/element-keys.ts';
+import { defaultPageLimits, type PageLimits } from '../../../model/collections/paged-store.ts';
 import { visibleElementValue, winningElementSibling } from '../../records/element-values.ts';
 import { activeSnapshotsInRow } from '../../records/meta-row.ts';
 import type { RecordKey } from '../../records/record-key.ts';
 import { readRecord, recordStart, versionVectorIn } from '../../records/stored-record.ts';
+import type { IndexState } from '../indexes/index-rows.ts';
+import type { IndexOwner } from '../indexes/open-index.ts';
+import { layoutOf } from './element-layouts.ts';
 import { BaseSnapshotLoader, mergeElements } from './snapshot-loader.ts';
-import { type CollectionSummary, summarize, summaryBytes } from './summary.ts';
 import { noWatermark, type PurgeWatermark } from './watermark.ts';
 
 /** The elements of one kind, in a linked list that rarely has a second item. */
@@ -50,10 +50,9 @@ export interface CollectionState {
   readonly cleared: VersionVector;
   readonly kinds: KindElements | undefined;
   readonly snapshots: VersionVector;
-  readonly summary: CollectionSummary | undefined;
 }
 
-export class Collection {
+export class Collection implements IndexOwner {
   /**
    * Together these make up `seen`. The latest writer's entry is updated in place, because a new
    * vector per write would live long enough to be promoted to the old generation.
@@ -74,11 +73,12 @@ export class Collection {
    * Tracks which of this node's element writes are all obsolete, so that their rows can be purged.
    */
   watermark: PurgeWatermark = noWatermark;
-  /** Set if the elements were evicted. `of` must not be called then. */
-  summary: CollectionSummary | undefined;
+  /** True while it has changes whose rows have not been submitted. */
+  hasUnwrittenChanges = false;
   /** The database's flush timestamp at the time the elements were loaded. */
   readonly flushTimestamp: Timestamp;
   readonly #seed: number;
+  readonly #limits: PageLimits;
   /** The key's version vector. Elements that it covers are dead. */
   #cleared: VersionVector = emptyVersionVector;
   /**
@@ -90,8 +90,6 @@ export class Collection {
   #snapshots: VersionVector;
   /** Holds the elements of the base snapshots while the collection is loading. */
   #snapshotLoader: BaseSnapshotLoader | undefined;
-  /** The result of `summarized`, which has replaced this collection in the cache. */
-  #replacement: Collection | undefined;
 
   /** `seed` is the key's hash, which is the same on all nodes. */
   constructor(
@@ -99,7 +97,9 @@ export class Collection {
     seed = 0,
     cleared: VersionVector = emptyVersionVector,
     snapshots: VersionVector = emptyVersionVector,
+    limits: PageLimits = defaultPageLimits,
   ) {
+    this.#limits = limits;
     this.flushTimestamp = flushTimestamp;
     this.#seed = seed;
     this.#cleared = cleared;
@@ -133,7 +133,7 @@ export class Collection {
     let sum = 0;
     for (const one of collections) sum += one.#latestActor + one.#latestTimestamp;
     for (const one of collections) sum += one.#kinds?.kind ?? 0;
-    for (const one of collections) sum += one.#kinds?.elements.hasIndex('name') ? 1 : 0;
+    for (const one of collections) sum += one.#kinds?.elements.isWatched ? 1 : 0;
     for (const one of collections) sum += one.#kinds?.elements.size ?? 0;
     consumePrefetched(sum);
   }
@@ -152,61 +152,82 @@ export class Collection {
   }
 
   get bytes(): number {
-    if (this.summary !== undefined) return summaryBytes(this.summary);
     let bytes = this.#snapshotLoader?.bytes ?? 0;
     for (let item = this.#kinds; item !== undefined; item = item.next) bytes += item.elements.bytes;
     return bytes;
   }
 
   get size(): number {
-    let size = this.summary?.size ?? 0;
+    let size = 0;
     for (let item = this.#kinds; item !== undefined; item = item.next) size += item.elements.size;
     return size;
   }
 
   /** The code of any kind that has elements, or 0 if the collection is empty. */
   get anyKind(): number {
-    let kind = this.summary?.kind ?? 0;
+    let kind = 0;
     for (let item = this.#kinds; item !== undefined; item = item.next)
       if (item.elements.size > 0) kind = item.kind;
     return kind;
   }
 
   sizeOf(kind: number): number {
-    return this.summary?.kind === kind ? this.summary.size : (this.#find(kind)?.size ?? 0);
+    return this.#find(kind)?.size ?? 0;
   }
 
-  /**
-   * Returns a copy with a summary in place of the elements, or undefined if the collection is
-   * empty, damaged or of mixed kinds. A running transaction may continue to use the original.
-   */
-  summarized(): Collection | undefined {
-    const kind = this.anyKind;
-    const isRegular = !this.isStale && this.corruptRows.length === 0;
-    if (kind === 0 || !isRegular || this.sizeOf(kind) < this.size) return undefined;
-    const copy = new Collection(this.flushTimestamp, this.#seed, this.#cleared, this.#snapshots);
-    copy.summary = summarize(kind, this.of(kind), sortOrderByKind.get(kind) === 'name');
-    copy.seen = this.seen;
-    copy.lastUncommitted = this.lastUncommitted;
-    copy.watermark = this.watermark;
-    this.#replacement = copy;
-    return copy;
+  get isIndexable(): boolean {
+    const isOneKind = this.sizeOf(this.anyKind) === this.size;
+    return isOneKind && this.corruptRows.length === 0 && this.#cleared.length > 0;
   }
 
-  /**
-   * Call after undoing a change. Invalidates any summary made in the meantime, since it includes
-   * that change.
-   */
-  rolledBack(): void {
-    if (this.#replacement !== undefined) this.#replacement.isStale = true;
+  /** True if elements have moved to pages that the page cache does not know yet. */
+  get needsAttaching(): boolean {
+    for (let item = this.#kinds; item !== undefined; item = item.next)
+      if (item.elements.paged?.pager.isAttached === false) return true;
+    return false;
+  }
+
+  holds(elements: Elements): boolean {
+    let item = this.#kinds;
+    while (item !== undefined && item.elements !== elements) item = item.next;
+    return item !== undefined;
+  }
+
+  /** Calls `visit` for the elements of each kind or loading snapshot that are in pages. */
+  forEachPaged(visit: (kind: number, elements: Elements) => void): void {
+    for (let item = this.#kinds; item !== undefined; item = item.next)
+      if (item.elements.paged !== undefined) visit(item.kind, item.elements);
+    if (this.#snapshotLoader === undefined) return;
+    for (const { kind, elements } of this.#snapshotLoader.snapshots)
+      if (elements.paged !== undefined) visit(kind, elements);
+  }
+
+  /** Returns the same key's collection as it was at a checkpoint. */
+  fromIndex(state: IndexState): Collection {
+    const { cleared, flushTimestamp, kind, snapshots } = state;
+    const collection = new Collection(flushTimestamp, this.#seed, cleared, snapshots, this.#limits);
+    const hasRows = snapshots.length === 0;
+    const elements = new Elements(layoutOf(kind), state.seed, this.#limits, hasRows, state);
+    collection.#kinds = { kind, elements, next: undefined };
+    collection.seen = state.seen;
+    return collection;
+  }
+
+  /** Returns empty elements for a base snapshot. They have no rows, so their pages omit no values. */
+  newSnapshotElements(kind: number, seed: number = this.#seed): Elements {
+    return new Elements(layoutOf(kind), seed, this.#limits);
   }
 
   /** Returns the elements with the given kind code (storage/engine/element-keys.ts). */
   of(kind: number): Elements {
     let elements = this.#find(kind);
     if (elements === undefined) {
-      assert(this.summary === undefined, 'evicted elements are reloaded before they are used');
-      elements = new Elements(this.#seed);
+      elements = new Elements(
+        layoutOf(kind),
+        this.#seed,
+        this.#limits,
+        this.#snapshots.length === 0,
+      );
       this.#kinds = { kind, elements, next: this.#kinds };
     }
     return elements;
@@ -233,7 +254,7 @@ export class Collection {
    */
   *loadChunk(snapshot: Dot, row: Buffer): Generator<void> {
     const { siblings } = withoutFlushed(readRecord(row), this.flushTimestamp);
-    this.#snapshotLoader ??= new BaseSnapshotLoader(() => new Elements(this.#seed));
+    this.#snapshotLoader ??= new BaseSnapshotLoader((kind) => this.newSnapshotElements(kind));
     for (const { bytes } of siblings) yield* this.#snapshotLoader.loadChunk(snapshot, bytes);
   }
 
@@ -257,7 +278,7 @@ export class Collection {
       }
     }
     const value = this.#valueIn(row);
-    if (value !== undefined) this.of(kind).add(name, value);
+    if (value !== undefined) this.of(kind).put(name, value);
   }
 
   #coversSnapshots(vv: VersionVector): boolean {
@@ -287,22 +308,8 @@ export class Collection {
     const name = nameIn(storageKey, metaKeyBytes);
     const kind = storageKey[metaKeyBytes] as number;
     const value = row && this.#valueIn(row);
-    if (value === undefined) this.#find(kind)?.delete(name);
-    else {
-      this.of(kind).set(name, value);
-      this.maintainIndex(kind);
-    }
-  }
-
-  /**
-   * Call after adding an element. Builds the sorted index while the collection is still small, so
-   * that no command has to sort a million elements on demand.
-   */
-  maintainIndex(kind: number): void {
-    const elements = this.#find(kind);
-    if (elements?.size !== eagerIndexSize) return;
-    const order = sortOrderByKind.get(kind);
-    if (order !== undefined) elements.ranked(order);
+    if (value === undefined) this.#find(kind)?.remove(name);
+    else this.of(kind).put(name, value);
   }
 
   /** Returns the element's visible value, or undefined if it has none. */
@@ -328,8 +335,7 @@ export class Collection {
   }
 
   /**
-   * Completes the load and builds the sorted indexes of large collections, yielding periodically.
-   * The collection must not change between steps.
+   * Completes the load, yielding periodically. The collection must not change between steps.
    */
   *finishLoad(): Generator<void> {
     for (const { kind, elements } of this.#snapshotLoader?.snapshots ?? []) {
@@ -338,11 +344,6 @@ export class Collection {
       else yield* mergeElements(earlier, elements);
     }
     this.#snapshotLoader = undefined;
-    for (let item = this.#kinds; item !== undefined; item = item.next) {
-      const { kind, elements } = item;
-      const order = sortOrderByKind.get(kind);
-      if (order !== undefined && elements.size >= eagerIndexSize) yield* elements.buildIndex(order);
-    }
   }
 
   /** Applies a new metadata row. Returns false if the elements must be reloaded. */
@@ -368,7 +369,6 @@ export class Collection {
     if (clears && misses && this.size > 0) return false;
     if (clears) {
       this.#kinds = undefined;
-      this.summary = undefined;
       this.#snapshots = emptyVersionVector;
       this.watermark = noWatermark;
     }
@@ -384,27 +384,19 @@ export class Collection {
     const isOlder = timestamp < this.flushTimestamp;
     if (isOlder || this.isStale || this.seen.some((dot) => dot.timestamp > timestamp))
       return undefined;
-    const emptied = isGone
-      ? new Collection(timestamp, this.#seed)
-      : new Collection(timestamp, this.#seed, this.#cleared, this.#snapshots);
+    const cleared = isGone ? emptyVersionVector : this.#cleared;
+    const snapshots = isGone ? emptyVersionVector : this.#snapshots;
+    const emptied = new Collection(timestamp, this.#seed, cleared, snapshots, this.#limits);
     emptied.lastUncommitted = this.lastUncommitted;
     return emptied;
   }
 
   get state(): CollectionState {
-    const { seen, summary } = this;
-    return {
-      seen,
-      cleared: this.#cleared,
-      kinds: this.#kinds,
-      snapshots: this.#snapshots,
-      summary,
-    };
+    const { seen } = this;
+    return { seen, cleared: this.#cleared, kinds: this.#kinds, snapshots: this.#snapshots };
   }
 
-  restore({ seen, cleared, kinds, snapshots, summary }: CollectionState): void {
-    this.rolledBack();
-    this.summary = summary;
+  restore({ seen, cleared, kinds, snapshots }: CollectionState): void {
     this.seen = seen;
     this.#cleared = cleared;
     this.#kinds = kinds;
@@ -419,16 +411,6 @@ function nameIn(storageKey: Buffer, metaKeyBytes: number): string {
 function timestampFor(vv: VersionVector, actor: number): Timestamp {
   return vv.find((entry) => entry.actor === actor)?.timestamp ?? 0;
 }
-
-/** Collections smaller than this are sorted lazily, on first use. */
-const eagerIndexSize = 10_000;
-
-/** The sort order that commands need for each collection kind. */
-export const sortOrderByKind: ReadonlyMap<number, ElementOrder> = new Map([
-  [elementKinds.sortedSet, 'value'],
-  [elementKinds.list, 'name'],
-  [elementKinds.stream, 'name'],
-]);
 
 const noRecordKeys: readonly RecordKey[] = [];
 const winnerView = newWinnerView();

@@ -24,6 +24,7 @@ import {
 } from '../../records/meta-row.ts';
 import { copyRecordKey, parentRecordKey, type RecordKey } from '../../records/record-key.ts';
 import { isLiveRow, readRecordStatus, versionVectorIn } from '../../records/stored-record.ts';
+import { largeCollectionSize } from './collection-discovery.ts';
 import { CollectionManager, type CollectionManagerOptions } from './collection-manager.ts';
 import { ElementChangeLog } from './element-change-log.ts';
 
@@ -57,7 +58,10 @@ export class ElementTracker {
   onKeyReplaced: (meta: RecordKey, row: Buffer) => void = noop;
   /** Called before the commit when a database is flushed. */
   onFlush: () => void = noop;
+  /** Called before the commit when peers have added many elements to a key. */
+  onLarge: (meta: RecordKey) => void = noop;
   readonly #options: ElementTrackerOptions;
+  readonly #arrivals = { hashes: new Uint32Array(64), counts: new Uint32Array(64) };
   /** Collections that were deleted or replaced and have left dead element rows. */
   readonly #cleared = new Map<string, RecordKey>();
   /** Live collections whose version vector covers some of their element rows. */
@@ -209,9 +213,20 @@ export class ElementTracker {
   #onElementAdded(element: RecordKey, row: Buffer): void {
     if (!this.#isRemoteWrite) return;
     const meta = parentRecordKey(element);
+    this.#countArrival(meta);
     const metaRow = this.#collectionRow(meta);
     if (metaRow === undefined) enqueue(this.#hidden, meta);
     else if (supersedesElement(metaRow, row)) enqueue(this.#trimmed, meta);
+  }
+
+  /** Detects a collection that arrives in bulk, as in a partition transfer. */
+  #countArrival(meta: RecordKey): void {
+    const arrivals = this.#arrivals;
+    const at = meta.slot % arrivals.counts.length;
+    const count = arrivals.hashes[at] === meta.hash32 ? (arrivals.counts[at] as number) + 1 : 1;
+    arrivals.hashes[at] = meta.hash32;
+    arrivals.counts[at] = count;
+    if (count === largeCollectionSize) this.onLarge(meta);
   }
 
   #logChange(element: RecordKey): void {
@@ -233,6 +248,7 @@ export class ElementTracker {
   ): void {
     // A local transaction that removes the last element deletes the key by itself.
     const isFromTransaction = recordKey.appliedTo !== undefined;
+    this.collections.indexes.elementChanged(recordKey, row, previous);
     if (!this.collections.isIdle) this.collections.elementChanged(recordKey, row, previous);
     // Other nodes need not hear about purged rows. Chunks are logged even if they are not
     // referenced yet.
@@ -263,6 +279,9 @@ export class ElementTracker {
       this.onCollectionDeleted(recordKey, kind);
       enqueue(this.#cleared, recordKey);
     }
+    const { directory } = this.collections.indexes;
+    if (directory.size > 0 && (row === undefined || (hadElements && !sameGeneration)))
+      directory.discard(recordKey);
     if (!sameGeneration && row !== undefined) this.onKeyReplaced(recordKey, row);
     const hasElements = row !== undefined && storedCollectionKind(row) !== 0;
     if (hasElements && hasNewSnapshot(previous, row)) this.onSnapshot(recordKey);

@@ -23,11 +23,11 @@ interface LoadedSnapshot {
 const stepElements = 500;
 
 export class BaseSnapshotLoader {
-  readonly #newElements: () => Elements;
+  readonly #newElements: (kind: number) => Elements;
   /** The snapshots being loaded, oldest first. */
   readonly snapshots: LoadedSnapshot[] = [];
 
-  constructor(newElements: () => Elements) {
+  constructor(newElements: (kind: number) => Elements) {
     this.#newElements = newElements;
   }
 
@@ -40,7 +40,7 @@ export class BaseSnapshotLoader {
     const { elements } = this.#find(dot) ?? this.#addSnapshot(dot, chunkKind(chunk));
     let count = 0;
     for (const { name, value } of decodeChunk(chunk)) {
-      elements.add(name, value);
+      elements.put(name, value);
       count += 1;
       if (count % stepElements === 0) yield;
     }
@@ -52,7 +52,7 @@ export class BaseSnapshotLoader {
   }
 
   #addSnapshot(dot: Dot, kind: number): LoadedSnapshot {
-    const loaded = { dot, kind, elements: this.#newElements() };
+    const loaded = { dot, kind, elements: this.#newElements(kind) };
     this.snapshots.push(loaded);
     this.snapshots.sort((a, b) => a.dot.timestamp - b.dot.timestamp || a.dot.actor - b.dot.actor);
     return loaded;
@@ -66,17 +66,17 @@ export class BaseSnapshotLoader {
     const loaded = this.snapshots.filter((snapshot) => snapshot.kind === kind);
     const newest = loaded.at(-1);
     if (newest === undefined) return false;
-    for (const { dot, elements } of loaded) if (coversDot(seen, dot)) elements.delete(name);
+    for (const { dot, elements } of loaded) if (coversDot(seen, dot)) elements.remove(name);
     if (visible === undefined) return true;
     const isNewer = ({ dot, elements }: LoadedSnapshot): boolean =>
       dot.timestamp > visible.order && elements.has(name);
     if (loaded.some(isNewer)) return true;
     const bases = loaded.flatMap(({ dot, elements }) => {
-      const value = elements.delete(name);
+      const value = elements.take(name)?.value;
       const isBase = value !== undefined && addsToSnapshot(visible, dot);
       return isBase ? [plainSibling(dot, fromMapKey(value))] : [];
     });
-    newest.elements.add(name, mapKey((winningSibling([...bases, visible]) ?? visible).bytes));
+    newest.elements.put(name, mapKey((winningSibling([...bases, visible]) ?? visible).bytes));
     return true;
   }
 }
@@ -85,7 +85,7 @@ export class BaseSnapshotLoader {
 export function* mergeElements(target: Elements, later: Elements): Generator<void> {
   let count = 0;
   for (const { name, value } of later) {
-    target.set(name, value);
+    target.put(name, value);
     count += 1;
     if (count % stepElements === 0) yield;
   }

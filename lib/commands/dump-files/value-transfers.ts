@@ -1,0 +1,73 @@
+/** The state of running DYN.DUMP and DYN.RESTORE commands, which handle a large value in pieces. */
+import { RedisError } from '../../base/errors.ts';
+import { LinkedMap } from '../../base/linked-map.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
+
+/** A transfer that is idle for this long has been abandoned. */
+const idleMs = 60_000;
+const cursorPattern = /^(\d{1,15}):(\d{1,15})$/;
+
+export const expiredCursorMessage =
+  'ERR the cursor has expired, or the key has a new coordinator; start again with cursor 0';
+
+export interface TransferCursor {
+  readonly id: number;
+  readonly position: number;
+}
+
+export function formatTransferCursor({ id, position }: TransferCursor): string {
+  return `${id}:${position}`;
+}
+
+export function parseTransferCursor(text: Buffer): TransferCursor {
+  const [, id, position] = cursorPattern.exec(text.toString('latin1', 0, 64)) ?? [];
+  if (id === undefined) throw new RedisError('ERR invalid cursor');
+  return { id: Number(id), position: Number(position) };
+}
+
+interface Entry {
+  /** The database and name of the key, for which the client's permissions have been checked. */
+  readonly keyId: string;
+  readonly transfer: object;
+  readonly usedAtMs: number;
+}
+
+export class ValueTransfers {
+  readonly #system: Pick<System, 'clock' | 'random'>;
+  /** The least recently used comes first. */
+  readonly #entries = new LinkedMap<number, Entry>();
+
+  constructor(system: Pick<System, 'clock' | 'random'>) {
+    this.#system = system;
+  }
+
+  /** Returns the ID of the new transfer. */
+  add(keyId: string, transfer: object): number {
+    const id = this.#system.random.u48();
+    this.#entries.set(id, { keyId, transfer, usedAtMs: this.#expire() });
+    return id;
+  }
+
+  /** Throws unless the key has a running transfer with this ID and class. */
+  get<T>(keyId: string, id: number, type: abstract new (...args: never[]) => T): T {
+    const usedAtMs = this.#expire();
+    const entry = this.#entries.get(id);
+    if (entry?.keyId !== keyId || !(entry.transfer instanceof type))
+      throw new RedisError(expiredCursorMessage);
+    this.#entries.set(id, { ...entry, usedAtMs });
+    return entry.transfer;
+  }
+
+  delete(id: number): void {
+    this.#entries.delete(id);
+  }
+
+  /** Returns the current time. */
+  #expire(): number {
+    const nowMs = this.#system.clock.monotonicMs();
+    const entries = this.#entries;
+    while (entries.oldest !== undefined && nowMs - entries.oldest.value.usedAtMs > idleMs)
+      entries.delete(entries.oldest.key);
+    return nowMs;
+  }
+}

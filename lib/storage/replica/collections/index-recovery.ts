@@ -1,0 +1,86 @@
+/** Opens a collection from its stored index, and replays the journal of later writes. */
+import { CodecError } from '../../../base/byte-reader.ts';
+import { fromMapKey } from '../../../base/bytes.ts';
+import { StoreError } from '../../../base/errors.ts';
+import { toHashableString } from '../../../base/hashable.ts';
+import { isPromise } from '../../../base/maybe-promise.ts';
+import { compareVersions } from '../../../model/causal/version-vector.ts';
+import { isChunkKey } from '../../engine/element-keys.ts';
+import type { Store } from '../../engine/store.ts';
+import { isChunkReferenced } from '../../records/base-snapshots.ts';
+import type { RecordKey } from '../../records/record-key.ts';
+import type { IndexEntry, StoredIndex } from '../indexes/index-directory.ts';
+import type { IndexManager } from '../indexes/index-manager.ts';
+import type { Collection } from './collection.ts';
+
+export interface IndexRecoveryDeps {
+  readonly store: Store;
+  readonly indexes: IndexManager;
+  /** Lets other work run, and waits if too many pages are unwritten. */
+  pause(): Promise<void>;
+}
+
+const elementsPerStep = 500;
+
+/**
+ * `empty` has the key's current metadata. Returns undefined if the key has no usable index, and
+ * rejects with `notLoaded` if a page could not be read.
+ */
+export async function recoverIndex(
+  deps: IndexRecoveryDeps,
+  meta: RecordKey,
+  empty: Collection,
+): Promise<Collection | undefined> {
+  const { indexes } = deps;
+  const entry = indexes.directory.get(meta);
+  if (entry === undefined) return undefined;
+  let collection: Collection | undefined;
+  try {
+    const stored = await indexes.directory.read(entry);
+    if (
+      stored?.header.flushTimestamp === empty.flushTimestamp &&
+      indexes.directory.get(meta) === entry
+    )
+      collection = await replay(deps, entry, stored, empty);
+  } catch (error) {
+    const isDamage =
+      error instanceof CodecError || (error instanceof StoreError && error.code === 'corrupt');
+    if (!isDamage) throw error;
+    indexes.discardDamaged(meta, entry.file, error);
+  }
+  if (indexes.directory.get(meta) !== entry) return undefined;
+  if (collection === undefined || collection.size === 0) indexes.directory.discard(meta);
+  return collection;
+}
+
+async function replay(
+  { indexes, pause, store }: IndexRecoveryDeps,
+  { file, meta }: IndexEntry,
+  { changed, header }: StoredIndex,
+  empty: Collection,
+): Promise<Collection | undefined> {
+  if (compareVersions(header.snapshots, empty.snapshots) !== 'equal') return undefined;
+  const collection = empty.fromIndex(header);
+  const { kind } = header;
+  indexes.attach({ meta, kind, elements: collection.of(kind), owner: collection }, file);
+  const metaKeyBytes = meta.storageKey.length;
+  const replayed = new Set<string>();
+  for (const element of changed) {
+    const { size } = replayed;
+    if (replayed.add(toHashableString(element)).size === size) continue;
+    if (replayed.size % elementsPerStep === 0) await pause();
+    const key = Buffer.concat([meta.storageKey, fromMapKey(element)]);
+    if (isChunkKey(key, metaKeyBytes)) {
+      if (isChunkReferenced(header.snapshots, key, metaKeyBytes)) return undefined;
+      continue;
+    }
+    const read = store.get(key);
+    const row = isPromise(read) ? await read : read;
+    // Without a row of its own, an element has the value in its chunk.
+    if (row !== undefined || header.snapshots.length === 0)
+      collection.applyRow(key, metaKeyBytes, row);
+  }
+  return !collection.isStale && collection.applyVersionVector(empty.cleared)
+    ? collection
+    : undefined;
+}
