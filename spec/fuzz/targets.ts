@@ -6,6 +6,7 @@
 import { activityTargets } from './activity-targets.ts';
 import { clientTargets } from './client-targets.ts';
 import { diskTargets } from './disk-targets.ts';
+import { indexTargets } from './index-targets.ts';
 import { memberTargets } from './member-targets.ts';
 import { participantTargets } from './participant-targets.ts';
 import { peerTargets } from './peer-targets.ts';
@@ -21,6 +22,7 @@ export const targets: readonly FuzzTarget[] = [
   ...activityTargets,
   ...pipelineTargets,
   ...participantTargets,
+  ...indexTargets,
   ...streamElementTargets,
   ...userTargets,
   ...waitTargets,

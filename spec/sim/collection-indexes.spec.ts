@@ -90,10 +90,12 @@ describe('collection indexes', () => {
     [3, 'no', 2],
     [3, 'yes', 2],
   ] as const) {
-    it(`survive crashes during checkpoints on ${nodes} node(s) with quorum-strict ${strict}`, async () => {
+    it(`survive crashes during checkpoints and inlining on ${nodes} node(s) with quorum-strict ${strict}`, async () => {
       for (let seed = 1; seed <= Number(process.env['SEEDS'] ?? seeds); seed += 1) {
         const directives = { appendfsync: 'always', 'quorum-strict': strict };
-        const ring = await new SimRing(seed, { nodes, directives, hasTinyPages: true }).bootstrap();
+        const inlineLimits = seed % 2 ? undefined : { maxInlineBytes: 600, stepBytes: 1 };
+        const options = { nodes, directives, hasTinyPages: true, inlineLimits };
+        const ring = await new SimRing(seed, options).bootstrap();
         const reference = await new SimRing(seed, { nodes: 1 }).bootstrap();
         const random = new SeededRandom(seed);
         for (let round = 0; round < 12; round += 1) {
@@ -121,6 +123,8 @@ describe('collection indexes', () => {
         for (const node of ring.present) {
           expect(await infoOf(ring, 'collection_indexes_damaged', node)).to.equal(0);
           expect(storedRows(ring, node), `seed ${seed}`).to.equal(0);
+          const hasInlined = ring.at(node).disk.rows.has('minline-rows');
+          expect(hasInlined).to.equal(inlineLimits !== undefined);
         }
       }
     });

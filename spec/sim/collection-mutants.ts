@@ -252,4 +252,16 @@ export const collectionMutants: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'index-skips-journal',
+    why: 'an index is reopened without the writes since its last checkpoint',
+    only: 'carts',
+    edits: [
+      {
+        file: 'lib/storage/replica/indexes/index-manager.ts',
+        find: '    this.directory.journal(entry, suffix);\n',
+        replace: '',
+      },
+    ],
+  },
 ];

@@ -16,6 +16,8 @@ import type { Reply } from '../../lib/redis/resp/reply.ts';
 import { ClientRegistry } from '../../lib/server/clients/client-registry.ts';
 import { Config } from '../../lib/server/config/config.ts';
 import { createNode, type Node } from '../../lib/server/node/node.ts';
+import type { InlineLimits } from '../../lib/storage/engine/inline/conversion.ts';
+import { InlineEngine } from '../../lib/storage/engine/inline/inline-engine.ts';
 import type { Storage } from '../../lib/storage/engine/storage.ts';
 import type { IndexLimits } from '../../lib/storage/replica/indexes/index-manager.ts';
 import { createProcessDeps, toPlainReply } from '../support/fake-node.ts';
@@ -58,6 +60,8 @@ export interface MachineOptions {
   program(): NodeRelease | undefined;
   log(text: string): void;
   readonly indexLimits?: IndexLimits | undefined;
+  /** If set, small collections are stored inline, so the disk no longer has a row per record. */
+  readonly inlineLimits?: InlineLimits | undefined;
   /** The server that REPLICAOF connects to. */
   readonly source?: SimRedis | undefined;
 }
@@ -131,7 +135,7 @@ export class SimMachine {
   }
 
   #create(system: System): Promise<Node> {
-    const { directives, sockets, source, transport } = this.#options;
+    const { directives, inlineLimits, sockets, source, transport } = this.#options;
     const given = directives();
     const deps = { system, storage: this.disk };
     if (this.#program !== undefined) {
@@ -144,6 +148,7 @@ export class SimMachine {
     this.transport = transport(system, config.text('cluster-name'));
     return createNode(config, {
       ...deps,
+      storage: inlineLimits ? new InlineEngine(this.disk, system, inlineLimits) : this.disk,
       transport: this.transport,
       ...createProcessDeps(this.#clients),
       pubsub: this.pubsub,

@@ -11,6 +11,7 @@ import type { Reply } from '../../lib/redis/resp/reply.ts';
 import { toPlainReply } from '../support/fake-node.ts';
 import { ChaosTransport, type MessageFaultRates, noChaos } from './chaos-transport.ts';
 import { type CommandArg, SimConnection } from './sim-connection.ts';
+import type { MachineOptions } from './sim-machine.ts';
 import { type NodeRelease, SimMachine } from './sim-machine.ts';
 import { SimNetwork, type SimNetworkOptions } from './sim-network.ts';
 import type { SimRedis } from './sim-redis.ts';
@@ -21,6 +22,8 @@ import { VirtualTime } from './virtual-time.ts';
 export interface SimRingOptions {
   /** Moves even small collections to pages, of a different size on each node. */
   readonly hasTinyPages?: boolean;
+  /** See `MachineOptions`. */
+  readonly inlineLimits?: MachineOptions['inlineLimits'];
   /** Number of initial members. A single node is started without seeds. */
   readonly nodes: number;
   /** Total number of machines. Those beyond `nodes` can be added with `join`. */
@@ -349,6 +352,7 @@ export class SimRing {
       transport: (system, clusterName) => this.#transport(host, system, clusterName),
       sockets: () => this.network.sockets(host),
       source: this.#options.source,
+      inlineLimits: this.#options.inlineLimits,
       indexLimits: this.#options.hasTinyPages
         ? tinyIndexLimits(this.time.stream(`pages ${host}`))
         : undefined,

@@ -158,6 +158,32 @@ for (const release of [oldestRelease, protocol1Release]) {
   });
 }
 
+describe('a single node that has inlined a collection', () => {
+  let ring: RingProcess | undefined;
+  after(() => ring?.remove());
+
+  it('keeps its data when 0.2.0 refuses to open the directory', async function () {
+    const released = buildRelease(previousRelease);
+    if (released === undefined) this.skip();
+    let program: string | undefined = released;
+    ring = await RingProcess.start({ nodes: 1, program: () => program });
+    const node = ring.node(0);
+    const restartWith = async (next: string | undefined): Promise<void> => {
+      await node.kill('SIGTERM');
+      program = next;
+      node.spawn([]);
+    };
+    await node.client.hset('user', { name: 'a', city: 'b' });
+    await restartWith(undefined);
+    await until('the rows are converted', async () => node.log.includes('are now stored inline'));
+    await restartWith(released);
+    await expectRefusal(node, /format/);
+    await restartWith(undefined);
+    await ring.waitUntilAllUp();
+    expect(await node.client.hgetall('user')).to.deep.equal({ name: 'a', city: 'b' });
+  });
+});
+
 describe('a ring that is partly upgraded to 0.2.0', () => {
   let ring: RingProcess | undefined;
 

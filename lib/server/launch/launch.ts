@@ -17,6 +17,7 @@ import { TcpSockets } from '../../cluster/transport/tcp-sockets.ts';
 import { aclCatalogue } from '../../commands/dispatch/catalogue.ts';
 import { releaseClients, SwitchingDispatch } from '../../commands/dispatch/switching-dispatch.ts';
 import { UserRegistry } from '../../commands/session/users.ts';
+import { InlineEngine } from '../../storage/engine/inline/inline-engine.ts';
 import { LevelStorage } from '../../storage/engine/level/level-storage.ts';
 import { BufferedStorage } from '../../storage/engine/log/buffered-storage.ts';
 import { ClientRegistry } from '../clients/client-registry.ts';
@@ -252,7 +253,8 @@ function tcpOptions(config: Config, monitoring: Monitoring, prefix: string): Res
 }
 
 function createStorage(directory: string, system: System, salvages = false): BufferedStorage {
-  return new BufferedStorage(new LevelStorage(directory, system, { salvages }), system);
+  const engine = new LevelStorage(directory, system, { salvages });
+  return new BufferedStorage(new InlineEngine(engine, system), system);
 }
 
 /**

@@ -80,6 +80,7 @@ import { createMetricsCollector } from './metrics-collector.ts';
 import { ringBootstrapOptions } from './peer-options.ts';
 import { Readiness } from './readiness.ts';
 import { RingReporter } from './ring-reporter.ts';
+import { RowConverter } from './row-converter.ts';
 import { createMasterElection } from './sentinel-wiring.ts';
 
 interface NodeComponents {
@@ -114,6 +115,7 @@ interface NodeComponents {
   readonly election: MasterElection | undefined;
   readonly imports: LiveImport | undefined;
   readonly reporter: RingReporter;
+  readonly converter: RowConverter;
 }
 
 export interface NodeDeps {
@@ -258,6 +260,7 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
     election,
     backups,
     reporter,
+    converter: new RowConverter(localComponents, coordination.members),
   };
   const dispatch = createDispatcher(components, deps, saves);
   assignClientIdRange(deps.clients, topology);
@@ -299,6 +302,7 @@ async function start(
   background.start();
   sweeper.start(await loadReclaimedTimestamps(store, databases));
   hints.start();
+  components.converter.start();
   await coordination.start(
     {
       runCommands: (...request) => dispatch.runForwarded(...request),
@@ -349,6 +353,7 @@ async function stop(components: NodeComponents, treeFiles: TreeFileDeps): Promis
   ]);
   founding.stop();
   background.stop();
+  await components.converter.stop();
   await sweeper.stop();
   await coordination.stop();
   await transport.stop();

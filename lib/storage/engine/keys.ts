@@ -5,7 +5,8 @@
  *   a                       backup of a single node's identity, far from family m; checksummed
  *   b  batch number u48     one row per batch; checksummed
  *   d  slot u16 | hash32 u32 | db u8 | varint key length | key | element
- *                           a record; checksummed. Top-level keys have no element (element-keys.ts)
+ *                           a record; checksummed. Top-level keys have no element (element-keys.ts).
+ *                           The engine stores small collections in one row (inline/inline-row.ts)
  *   h  target node id (20 bytes) | data key without its family byte
  *                           a hint for another node
  *   i  ...                  the indexes of large collections; checksummed

@@ -4,7 +4,7 @@
  * injects data loss and corruption. Both pass `spec/contract/storage-contract.ts`. `store.ts` adds
  * checksums, loss detection and write fencing on top.
  *
- * Input buffers are copied before a call returns, and returned buffers belong to the caller. Every
+ * Input buffers may be reused once a call has completed, and returned buffers belong to the caller. Every
  * failure is a `StoreError`: `locked`, `cannot-open`, `corrupt`, `full`, `io` or `closed`.
  */
 import type { StoreError } from '../../base/errors.ts';
@@ -95,6 +95,11 @@ export interface Storage {
    * Returns the size of the files left by unfinished compactions. Opening for reads deletes them.
    */
   orphanedBytes(): Promise<number>;
+  /**
+   * Converts a few rows to a form that earlier releases cannot read (inline/inline-engine.ts). Returns
+   * false if there was nothing to do. May overlap with other calls.
+   */
+  convertRows?(): Promise<boolean>;
   readonly files: DataFiles;
 }
 

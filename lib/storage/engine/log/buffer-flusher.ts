@@ -14,7 +14,7 @@ import type { RowChange, Storage, StorageFailureHandler } from '../storage.ts';
 import type { CommitLog } from './commit-log.ts';
 import type { ObjectBuffer } from './object-buffer.ts';
 
-const flushedFrameKey = nodeMetadataKey('moved-frame');
+export const flushedFrameKey: Buffer = nodeMetadataKey('moved-frame');
 
 /** A caller waiting for the buffer to be flushed up to `position`. */
 interface Waiter {

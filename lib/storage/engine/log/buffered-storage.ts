@@ -245,6 +245,17 @@ export class BufferedStorage implements Storage {
     await this.#engine.compact(range);
   }
 
+  async convertRows(): Promise<boolean> {
+    const { flusher } = this.#requireOpen();
+    flusher.throwIfFailed();
+    try {
+      return await this.#engine.convertRows();
+    } catch (error) {
+      if (error instanceof StoreError) flusher.fail(error);
+      throw error;
+    }
+  }
+
   async checkpoint(): Promise<void> {
     const { log, flusher } = this.#requireOpen();
     if (!this.#isWriting) log.rotate();

@@ -106,6 +106,10 @@ export class ReopeningEngine implements Storage {
     return this.#call(() => this.#engine.compact(range));
   }
 
+  convertRows(): Promise<boolean> {
+    return this.#call(async () => this.#engine.convertRows?.() ?? false);
+  }
+
   checkpoint(): Promise<void> {
     return this.#call(() => this.#engine.checkpoint());
   }
@@ -142,7 +146,7 @@ export class ReopeningEngine implements Storage {
     };
   }
 
-  #call(work: () => Promise<void>): Promise<void> {
+  #call<T>(work: () => Promise<T>): Promise<T> {
     if (this.#waiting !== undefined) return this.#afterReopen(() => this.#call(work));
     return work().finally(this.#trackOperation());
   }

@@ -1,0 +1,277 @@
+/**
+ * Stores the elements of a small collection in one row of the engine (inline-row.ts), so that
+ * loading it takes a point read instead of an iterator. The layers above still see a row per element.
+ *
+ * Nothing is stored inline until `convertRows` is called while there are collections. It converts
+ * the existing ones in key order, and records its position in the same batch:
+ *
+ *   m inline-rows   u8 version (1) | the first key that has not been converted
+ *
+ * Invariant: before that position, a key with separate element rows has a spill marker. If damage
+ * breaks this, the conversion starts again.
+ */
+import { emptyBytes, mapKey } from '../../../base/bytes.ts';
+import { StoreError } from '../../../base/errors.ts';
+import { andThen, type MaybePromise, noop } from '../../../base/maybe-promise.ts';
+import type { System } from '../../../base/runtime/interfaces.ts';
+import { yieldToEventLoop } from '../../../base/runtime/time-slicing.ts';
+import { familyRange, nodeMetadataKey } from '../keys.ts';
+import { flushedFrameKey } from '../log/buffer-flusher.ts';
+import { encodeMetadataRow } from '../node-metadata.ts';
+import { guardRow, isRowIntact, rowBodyEnd, rowBodyStart } from '../row.ts';
+import type {
+  Cursor,
+  DataFiles,
+  KeyRange,
+  OpenMode,
+  OpenResult,
+  RowChange,
+  Snapshot,
+  StorageEngine,
+  StorageFailureHandler,
+} from '../storage.ts';
+import { type InlineLimits, planConversionStep } from './conversion.ts';
+import { findInline, openCursor } from './inline-reads.ts';
+import { inlineKey, isSpillMarker, parentKeyOf } from './inline-row.ts';
+import { type InlineWriteDeps, toStoredChanges } from './inline-writes.ts';
+
+const version = 1;
+const stateKey = nodeMetadataKey('inline-rows');
+const records = familyRange('data');
+const defaultLimits: InlineLimits = { maxInlineBytes: 2048, stepBytes: 64 * 1024 };
+const maxSpilledHints = 1024;
+
+export class InlineEngine implements StorageEngine {
+  readonly files: DataFiles;
+  readonly #engine: StorageEngine;
+  readonly #system: Pick<System, 'timers' | 'hashes' | 'log'>;
+  readonly #limits: InlineLimits;
+  readonly #writeDeps: InlineWriteDeps;
+  /** Collections that recently had separate rows. This only decides which row is read first. */
+  readonly #spilledHints = new Set<string>();
+  /** The first key that has not been converted. Undefined while there are no inline rows at all. */
+  #position: Buffer | undefined;
+  /** Counts restarts of the conversion, so that a step in flight does not undo one. */
+  #restarts = 0;
+  #hasElements = false;
+  #isConversionStuck = false;
+  #lastWrite: Promise<unknown> = Promise.resolve();
+
+  constructor(
+    engine: StorageEngine,
+    system: Pick<System, 'timers' | 'hashes' | 'log'>,
+    limits: InlineLimits = defaultLimits,
+  ) {
+    this.files = engine.files;
+    this.#engine = engine;
+    this.#system = system;
+    this.#limits = limits;
+    this.#writeDeps = {
+      rows: engine,
+      maxInlineBytes: limits.maxInlineBytes,
+      isConverted: (parent) => isBefore(parent, this.#position),
+      yieldToOthers: () => yieldToEventLoop(system.timers),
+    };
+  }
+
+  async open(onFailure?: StorageFailureHandler, mode?: OpenMode): Promise<OpenResult> {
+    const result = await this.#engine.open(onFailure, mode);
+    try {
+      const stored = await this.#readPosition();
+      // A restart may not have been stored yet when the engine is reopened.
+      const restarts = result.dropped.length > 0 || this.#position?.equals(records.from) === true;
+      this.#position = stored && restarts ? records.from : stored;
+      return result;
+    } catch (error) {
+      await this.#engine.close();
+      throw error;
+    }
+  }
+
+  async #readPosition(): Promise<Buffer | undefined> {
+    const { crc32 } = this.#system.hashes;
+    let row: Buffer | undefined;
+    try {
+      row = await this.#engine.get(stateKey);
+    } catch (error) {
+      if (!isCorruption(error)) throw error;
+      row = emptyBytes;
+    }
+    if (row === undefined) return undefined;
+    if (!isRowIntact(stateKey, row, crc32)) return records.from;
+    const found = row[rowBodyStart];
+    if (found !== version) throw new StoreError('format', `inline row format ${found}`);
+    return Buffer.from(row.subarray(rowBodyStart + 1, rowBodyEnd(row)));
+  }
+
+  async close(): Promise<void> {
+    await this.#lastWrite;
+    await this.#engine.close();
+  }
+
+  get(key: Buffer, isUrgent?: boolean): MaybePromise<Buffer | undefined> {
+    const parent = parentKeyOf(key);
+    if (parent === undefined) return this.#engine.get(key, isUrgent);
+    if (this.#position !== undefined && !this.#spilledHints.has(mapKey(parent)))
+      return this.#getElement(parent, key, isUrgent);
+    return andThen(
+      this.#engine.get(key, isUrgent),
+      (row) => row ?? (this.#position && this.#getElement(parent, key, isUrgent)),
+    );
+  }
+
+  #getElement(parent: Buffer, key: Buffer, isUrgent?: boolean): MaybePromise<Buffer | undefined> {
+    const engine = this.#engine;
+    const isConverted = isBefore(parent, this.#position);
+    const withInlineRow = (
+      otherwise: (isMarked: boolean) => MaybePromise<Buffer | undefined>,
+    ): MaybePromise<Buffer | undefined> =>
+      andThen(engine.get(inlineKey(parent), isUrgent), (row) => {
+        if (row === undefined || isSpillMarker(row)) return otherwise(row !== undefined);
+        this.#spilledHints.delete(mapKey(parent));
+        return findInline(row, parent, key);
+      });
+    return withInlineRow((isMarked) => {
+      if (this.#spilledHints.size >= maxSpilledHints) this.#spilledHints.clear();
+      if (isMarked) this.#spilledHints.add(mapKey(parent));
+      // The conversion may move the element between the two reads.
+      return andThen(
+        engine.get(key, isUrgent),
+        (row) => row ?? (isConverted ? undefined : withInlineRow(() => undefined)),
+      );
+    });
+  }
+
+  recent(): undefined {}
+
+  cursor(range: KeyRange): Cursor {
+    return openCursor(this.#engine, range, this.#unmarkedRowHandler());
+  }
+
+  snapshot(): Snapshot {
+    const snapshot = this.#engine.snapshot();
+    const onUnmarked = this.#unmarkedRowHandler();
+    return {
+      get: async (key) => {
+        const parent = parentKeyOf(key);
+        const row = parent && (await snapshot.get(inlineKey(parent)));
+        return parent && row && !isSpillMarker(row)
+          ? findInline(row, parent, key)
+          : snapshot.get(key);
+      },
+      cursor: (range) => openCursor(snapshot, range, onUnmarked),
+      close: () => snapshot.close(),
+    };
+  }
+
+  /** The handler judges rows by the position at the time that the reader's view was created. */
+  #unmarkedRowHandler(): (parent: Buffer) => void {
+    const [position, restarts] = [this.#position, this.#restarts];
+    return (parent) => {
+      this.#hasElements = true;
+      if (restarts !== this.#restarts || !isBefore(parent, position)) return;
+      this.#restarts += 1;
+      this.#position = records.from;
+    };
+  }
+
+  batch(changes: readonly RowChange[], sync: boolean): Promise<void> {
+    return this.#exclusively(async () => {
+      if (this.#position === undefined) {
+        this.#hasElements ||= changes.some(({ key }) => parentKeyOf(key) !== undefined);
+        return this.#engine.batch(changes, sync);
+      }
+      const stored = await toStoredChanges(this.#writeDeps, changes);
+      const frameRow = changes.at(-1);
+      const guard = frameRow?.key.equals(flushedFrameKey) ? this.#guarded(frameRow.row) : [];
+      const restart = this.#position.equals(records.from) ? [this.#stateRow(records.from)] : [];
+      return this.#engine.batch([...stored, ...guard, ...restart], sync);
+    });
+  }
+
+  convertRows(): Promise<boolean> {
+    return this.#exclusively(async () => {
+      const from = this.#position ?? (this.#hasElements ? records.from : records.to);
+      if (from.equals(records.to) || this.#isConversionStuck) return false;
+      const restarts = this.#restarts;
+      const cursor = this.#engine.cursor({ from, to: records.to });
+      try {
+        const { changes, next = records.to } = await planConversionStep(cursor, this.#limits);
+        const guard = this.#guarded(await this.#engine.get(flushedFrameKey));
+        // Reads must look for inline rows from the moment that the batch may have been applied.
+        this.#position ??= records.from;
+        await this.#engine.batch([...changes, ...guard, this.#stateRow(next)], false);
+        if (restarts === this.#restarts) this.#position = Buffer.from(next);
+        if (next === records.to) this.#system.log.notice('small collections are now stored inline');
+        return true;
+      } catch (error) {
+        if (!isCorruption(error)) throw error;
+        this.#isConversionStuck = true;
+        this.#system.log.warning('stopped inlining small collections at an unreadable row');
+        return false;
+      } finally {
+        await cursor.close();
+      }
+    });
+  }
+
+  #stateRow(position: Buffer): RowChange {
+    const body = Buffer.concat([Buffer.of(version), position]);
+    return encodeMetadataRow(stateKey, body, this.#system.hashes.crc32);
+  }
+
+  /** Every release reads this row before it writes any, so the earlier ones refuse to start. */
+  #guarded(frameRow: Buffer | undefined): readonly RowChange[] {
+    const { crc32 } = this.#system.hashes;
+    if (frameRow === undefined || !isRowIntact(flushedFrameKey, frameRow, crc32)) return [];
+    const row = Buffer.from(frameRow);
+    guardRow(flushedFrameKey, row, crc32);
+    return [{ key: flushedFrameKey, row }];
+  }
+
+  #exclusively<T>(write: () => Promise<T>): Promise<T> {
+    const result = this.#lastWrite.then(write);
+    this.#lastWrite = result.catch(noop);
+    return result;
+  }
+
+  sync(): Promise<void> {
+    return this.#engine.sync();
+  }
+
+  compact(range: KeyRange): Promise<void> {
+    return this.#engine.compact(range);
+  }
+
+  checkpoint(): Promise<void> {
+    return this.#engine.checkpoint();
+  }
+
+  checkpointBytes(): Promise<number> {
+    return this.#engine.checkpointBytes();
+  }
+
+  sizeBytes(): Promise<number> {
+    return this.#engine.sizeBytes();
+  }
+
+  orphanedBytes(): Promise<number> {
+    return this.#engine.orphanedBytes();
+  }
+
+  manifestBytes(): Promise<number> {
+    return this.#engine.manifestBytes();
+  }
+
+  flush(): Promise<void> {
+    return this.#engine.flush();
+  }
+}
+
+function isBefore(key: Buffer, position: Buffer | undefined): boolean {
+  return position !== undefined && key.compare(position) < 0;
+}
+
+function isCorruption(error: unknown): boolean {
+  return error instanceof StoreError && error.code === 'corrupt';
+}

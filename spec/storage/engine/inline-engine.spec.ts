@@ -1,0 +1,195 @@
+import { expect } from 'chai';
+import { fromMapKey, mapKey } from '../../../lib/base/bytes.ts';
+import { elementKey, elementRange } from '../../../lib/storage/engine/element-keys.ts';
+import { InlineEngine } from '../../../lib/storage/engine/inline/inline-engine.ts';
+import { inlineKey } from '../../../lib/storage/engine/inline/inline-row.ts';
+import { dataKey, familyRange, nodeMetadataKey } from '../../../lib/storage/engine/keys.ts';
+import { encodeMetadataRow } from '../../../lib/storage/engine/node-metadata.ts';
+import type { KeyRange, RowChange, Storage } from '../../../lib/storage/engine/storage.ts';
+import { captureErrorCode } from '../../contract/storage-contract.ts';
+import { SeededRandom } from '../../sim/seeded-random.ts';
+import { SimStorage } from '../../sim/sim-storage.ts';
+import { VirtualTime } from '../../sim/virtual-time.ts';
+
+const range = (length: number): number[] => Array.from({ length }, (_, at) => at);
+const metaOf = (n: number): Buffer =>
+  dataKey({ slot: n >> 1, hash32: 7, db: 0 }, Buffer.from(`k${n}`));
+const fieldOf = (n: number, field: number): Buffer =>
+  elementKey(metaOf(n), 'hash', 'f'.repeat(field));
+const put = (key: Buffer, text = 'value'): RowChange => ({ key, row: Buffer.from(text) });
+const records = familyRange('data');
+
+class Harness {
+  readonly time: VirtualTime;
+  readonly disk: SimStorage;
+  engine!: InlineEngine;
+
+  constructor(seed = 1) {
+    this.time = new VirtualTime(seed);
+    this.disk = new SimStorage(this.time.timers(), this.time.random);
+  }
+
+  async open(): Promise<this> {
+    const limits = { maxInlineBytes: 60, stepBytes: 50 };
+    this.engine = new InlineEngine(
+      this.disk,
+      this.time.system(() => true),
+      limits,
+    );
+    await this.time.run(this.engine.open());
+    return this;
+  }
+
+  write(changes: readonly RowChange[]): Promise<void> {
+    return this.time.run(this.engine.batch(changes, true));
+  }
+
+  async convertAll(): Promise<void> {
+    while (await this.time.run(this.engine.convertRows()));
+  }
+
+  get(key: Buffer): Promise<string | undefined> {
+    return this.time.run((async () => (await this.engine.get(key))?.toString())());
+  }
+
+  async read(keys: KeyRange, view: Pick<Storage, 'cursor'> = this.engine): Promise<string[][]> {
+    const cursor = view.cursor(keys);
+    const found: string[][] = [];
+    for (let page = await this.time.run(cursor.next(3)); page.length > 0; ) {
+      expect(page.length).to.be.at.most(3);
+      found.push(...page.map(({ key, value }) => [mapKey(key), value.toString()]));
+      page = await this.time.run(cursor.next(3));
+    }
+    await cursor.close();
+    return found;
+  }
+
+  get storedRecords(): number {
+    return [...this.disk.rows.keys()].filter((name) => name.startsWith('d')).length;
+  }
+}
+
+function applied(model: ReadonlyMap<string, string>, changes: readonly RowChange[]) {
+  const next = new Map(model);
+  for (const { key, row } of changes) {
+    if (row === undefined) next.delete(mapKey(key));
+    else next.set(mapKey(key), row.toString());
+  }
+  return next;
+}
+
+function rowsOf(model: ReadonlyMap<string, string>, { from, to, keysOnly }: KeyRange): string[][] {
+  return [...model]
+    .filter(([name]) => name >= mapKey(from) && name < mapKey(to))
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .map(([name, value]) => [name, keysOnly ? '' : value]);
+}
+
+async function withSmallHash(): Promise<Harness> {
+  const harness = await new Harness().open();
+  await harness.write([put(metaOf(0)), ...range(3).map((field) => put(fieldOf(0, field)))]);
+  await harness.convertAll();
+  return harness;
+}
+
+describe('InlineEngine', () => {
+  it('behaves like a sorted map through spills, conversions and crashes', async () => {
+    for (let seed = 1; seed <= 40; seed += 1) {
+      const harness = await new Harness(seed).open();
+      const random = new SeededRandom(seed);
+      const anyKey = (): Buffer => {
+        const n = random.below(6);
+        return random.chance(0.2) ? metaOf(n) : fieldOf(n, random.below(2 + 2 * n));
+      };
+      let model = new Map<string, string>();
+      for (let step = 0; step < 60; step += 1) {
+        const deleteShare = step % 20 < 12 ? 0.2 : 0.9;
+        const changes = range(1 + random.below(8)).map(() =>
+          random.chance(deleteShare)
+            ? { key: anyKey(), row: undefined }
+            : put(anyKey(), `v${step}`),
+        );
+        const before = model;
+        const snapshot = harness.engine.snapshot();
+        const work = [harness.engine.batch(changes, true)];
+        if (step > seed % 20 && random.chance(0.3))
+          work.push(harness.engine.convertRows() as never);
+        model = applied(before, changes);
+        if (random.chance(0.1)) {
+          await harness.time.advance(8 * random.unit());
+          harness.disk.crash('process');
+          const found = await (await harness.open()).read(records);
+          if (JSON.stringify(found) === JSON.stringify(rowsOf(before, records))) model = before;
+        } else {
+          // The keys that the batch does not change must stay readable while it is written.
+          const other = anyKey();
+          await harness.time.advance(4 * random.unit());
+          if (!changes.some(({ key }) => key.equals(other)))
+            expect(await harness.get(other), `seed ${seed}`).to.equal(model.get(mapKey(other)));
+          await harness.time.run(Promise.all(work));
+          expect(await harness.read(records, snapshot)).to.deep.equal(rowsOf(before, records));
+          expect((await harness.time.run(snapshot.get(other)))?.toString()).to.equal(
+            before.get(mapKey(other)),
+          );
+        }
+        const [from, to] = [anyKey(), anyKey()].sort(Buffer.compare) as [Buffer, Buffer];
+        const some = { from, to, keysOnly: random.chance(0.3) };
+        for (const keys of [records, some, elementRange(metaOf(random.below(6)))])
+          expect(await harness.read(keys), `seed ${seed}`).to.deep.equal(rowsOf(model, keys));
+      }
+      await harness.convertAll();
+      const names = [...model.keys(), ...range(6).map((n) => mapKey(metaOf(n)))];
+      if (seed % 2) names.sort();
+      for (const name of names) await harness.write([{ key: fromMapKey(name), row: undefined }]);
+      expect(harness.storedRecords, `seed ${seed}`).to.equal(0);
+    }
+  });
+
+  it('stores the elements of a small collection in one row, and reads them without an iterator', async () => {
+    const harness = await withSmallHash();
+    await harness.write([put(metaOf(1)), ...range(3).map((field) => put(fieldOf(1, field)))]);
+    expect(harness.storedRecords).to.equal(4);
+    harness.disk.unreadable = () => true;
+    // As in LevelDB, an urgent read is synchronous.
+    harness.disk.get = (key) => harness.disk.rows.get(mapKey(key));
+    for (const n of [0, 1]) expect(await harness.read(elementRange(metaOf(n)))).to.have.length(3);
+  });
+
+  it('writes nothing that earlier releases cannot read while there are only strings', async () => {
+    const harness = await new Harness().open();
+    await harness.write([put(metaOf(0))]);
+    await harness.read(records);
+    await harness.convertAll();
+    expect(harness.disk.rows.size).to.equal(1);
+  });
+
+  it('reports an element in an unparsable row as corrupt, not as missing', async () => {
+    const harness = await withSmallHash();
+    const key = inlineKey(metaOf(0));
+    harness.disk.revert(key, harness.disk.rows.get(mapKey(key))?.subarray(0, -1));
+    expect(await harness.get(fieldOf(0, 0))).to.equal('value');
+    expect(await captureErrorCode(() => harness.get(fieldOf(0, 2)))).to.equal('corrupt');
+    const values = (await harness.read(elementRange(metaOf(0)))).map(([, value]) => value);
+    expect(values.filter((value) => value !== 'value')).to.have.length(1);
+  });
+
+  it('restores a lost spill marker once a scan has passed the elements', async () => {
+    const harness = await withSmallHash();
+    await harness.write(range(10).map((field) => put(fieldOf(1, field))));
+    harness.disk.revert(inlineKey(metaOf(1)), undefined);
+    expect(await harness.read(records)).to.have.length(14);
+    await harness.write([put(fieldOf(1, 10))]);
+    await harness.convertAll();
+    await harness.write([put(fieldOf(1, 11))]);
+    expect(await harness.read(elementRange(metaOf(1)))).to.have.length(12);
+  });
+
+  it('refuses a later version of the format', async () => {
+    const harness = await withSmallHash();
+    const { crc32 } = harness.time.system(() => true).hashes;
+    const { key, row } = encodeMetadataRow(nodeMetadataKey('inline-rows'), Buffer.of(2), crc32);
+    harness.disk.revert(key, row);
+    harness.disk.crash('process');
+    expect(await captureErrorCode(() => harness.open())).to.equal('format');
+  });
+});
