@@ -54,7 +54,8 @@ const sortedSet: Workload = {
   totalBytes: 1e9,
   elementBytes: 4000,
   lengthCommand: 'ZCARD',
-  add: (client, first, texts) => client.zadd(key, ...texts.flatMap((text, at) => [first + at, text])),
+  add: (client, first, texts) =>
+    client.zadd(key, ...texts.flatMap((text, at) => [first + at, text])),
   take: async (client, count) => (await client.zpopmin(key, count)).filter((_, at) => at % 2 === 0),
 };
 

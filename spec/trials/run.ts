@@ -14,8 +14,8 @@
  *     --as-one-redis FAULT                run the linearizability trial `as-one-redis-FAULT`
  */
 
-import { beyondMemoryTrials } from './beyond-memory.ts';
 import { exitWithUsageError, parseOptions } from '../support/script-options.ts';
+import { beyondMemoryTrials } from './beyond-memory.ts';
 import { clusterClientsTrial } from './cluster-clients.ts';
 import { allFaults } from './faults/catalogue.ts';
 import { runFaults, type SuiteOptions } from './faults/suite.ts';

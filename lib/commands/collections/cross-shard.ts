@@ -15,6 +15,7 @@ import { contextInTransaction, submitTransaction } from '../transactions/atomic-
 import { createCrossShardRejection, noCommonOwnerError } from '../transactions/cross-shard.ts';
 import { anyKeyIsRemote, runSubcommand } from '../transactions/key-operations.ts';
 import { atomicOnKeys, checkCopyLimit, storeElements } from './elements.ts';
+import { type ComputedResult, computeInMemory } from './stored-results.ts';
 
 type Keys = (args: readonly Buffer[]) => readonly Buffer[];
 
@@ -63,7 +64,7 @@ export function numkeysRewriter(countAt: number): SingleKeyRewriter {
 }
 
 /** The result of a command such as SUNIONSTORE, with the keyspace event to publish. */
-export interface SetOperationResult {
+interface SetOperationResult {
   readonly kind: 'set' | 'sortedSet';
   readonly elements: readonly (readonly [name: string, value: string])[];
   readonly event: KeyEvent;
@@ -76,7 +77,7 @@ export interface SetOperationResult {
  */
 export function crossShardStoreHandler(
   keysOf: Keys,
-  gather: (call: CommandContext, args: readonly Buffer[]) => Promise<SetOperationResult>,
+  gather: (call: CommandContext, args: readonly Buffer[]) => Promise<ComputedResult>,
 ): Handler {
   const reject = createCrossShardRejection(keysOf, noCommonOwnerError('command'));
   return async (call, args) => {
@@ -85,7 +86,9 @@ export function crossShardStoreHandler(
     const node = deps.keyspace.transactions.nodeFor(session.db, [target]);
     if (node === 'cross-shard' || sources.some((key) => key.equals(target)))
       return reject(call, args);
-    const { kind, elements, event } = await gather(call, args);
+    const result = await gather(call, args);
+    const { kind, event } = result;
+    const elements = computeInMemory(call, result);
     const { db, r, w } = session;
     const remote = remoteReplacement(call, target, { kind, elements, event });
     const options = { keys: [{ db, key: target }], r, w, recipient: session, remote };

@@ -30,6 +30,7 @@ import {
 } from '../transactions/atomic-handler.ts';
 import { keyOperation } from '../transactions/key-operations.ts';
 import { mapWithHeartbeats } from './heartbeat-loops.ts';
+import { longReplyHandler } from './long-replies.ts';
 import { type PreparedSnapshot, shouldUseSnapshot, writeSnapshotSync } from './snapshot-writes.ts';
 
 /** A command handler that also receives the elements of the command's first key. */
@@ -52,7 +53,7 @@ type PointAccess = Required<Pick<Command, 'looksUp' | 'handler'>>;
  * whole collection.
  */
 export function pointAccess(looksUp: PointLookupMode, run: Handler): PointAccess {
-  return { looksUp, handler: atomicOnlyHandler(run, firstKey, looksUp) };
+  return { looksUp, handler: atomicOnlyHandler(run, firstKey, { looksUp }) };
 }
 
 export function pointReader(kind: ElementKind, run: ElementsHandler): PointAccess {
@@ -63,6 +64,11 @@ export function pointReader(kind: ElementKind, run: ElementsHandler): PointAcces
 export function pointWriter(kind: ElementKind, run: ElementsHandler, check?: Check): PointAccess {
   const { looksUp, handler } = pointAccess('writes', withWritableElements(kind, run));
   return { looksUp, handler: check === undefined ? handler : withArgumentCheck(check, handler) };
+}
+
+/** Like `collectionReader`, for a command that may call `handleIfLong`. */
+export function longCollectionReader(kind: ElementKind, run: ElementsHandler): Handler {
+  return longReplyHandler(withReadableElements(kind, run));
 }
 
 function withReadableElements(kind: ElementKind, run: ElementsHandler): Handler {

@@ -198,25 +198,55 @@ function elementValueOf(reply: Reply | undefined): string | undefined {
   return reply === 1 ? '' : undefined;
 }
 
-// Set difference, for SDIFF and ZDIFF.
+// The operations that sets and sorted sets share. They yield for every member that they visit, so
+// that a caller can pause them.
 
 /**
  * If a set is this many times smaller than the first set, iterating over it is faster than probing
  * it for each member.
  */
 const mergeRatio = 4;
+/** A larger set would take too much memory. */
+const maxMergedSize = 100_000;
 
-/** Yields the members of the first set that are in none of the others. */
-export function* setDifference([first, ...others]: readonly SetView[]): Iterable<Element> {
+/** Visits the members of the first set, and yields those that no other set has, or else undefined. */
+export function* setDifference([first, ...others]: readonly SetView[]): Iterable<
+  Element | undefined
+> {
   if (first === undefined) return;
   // Merge the small sets, so that they do not each cost one lookup per member of the first set.
-  const larger = others.filter(({ size }) => size * mergeRatio >= first.size);
+  const isMerged = ({ size }: SetView): boolean =>
+    size * mergeRatio < first.size && size <= maxMergedSize;
+  const larger = others.filter((set) => !isMerged(set));
   const smallUnion = new Elements();
-  for (const set of others) {
-    if (set.size * mergeRatio < first.size) for (const { name } of set) smallUnion.set(name, '');
-  }
+  for (const set of others.filter(isMerged))
+    for (const { name } of set) yield void smallUnion.put(name, '');
   for (const member of first) {
     const { name } = member;
-    if (!smallUnion.has(name) && !larger.some((set) => set.has(name))) yield member;
+    yield smallUnion.has(name) || larger.some((set) => set.has(name)) ? undefined : member;
   }
+}
+
+/** Visits the smallest set, and yields the members that all sets have, or else undefined. */
+export function* setIntersection(sets: readonly SetView[]): Iterable<Element | undefined> {
+  const [smallest, ...others] = sets.toSorted((a, b) => a.size - b.size);
+  for (const member of smallest ?? [])
+    yield others.every((set) => set.has(member.name)) ? member : undefined;
+}
+
+/** Returns the size of the intersection, up to `limit` unless that is 0. */
+export function countIntersection(sets: readonly SetView[], limit: number): number {
+  let count = 0;
+  for (const member of setIntersection(sets)) {
+    if (member !== undefined) count += 1;
+    if (count === limit && limit > 0) break;
+  }
+  return count;
+}
+
+/** Returns how many members an operation visits. */
+export function costOf(operation: SetOperation, sets: readonly SetView[]): number {
+  const sizes = sets.map(({ size }) => size);
+  if (operation === 'diff') return sizes[0] ?? 0;
+  return sizes.reduce((a, b) => (operation === 'union' ? a + b : Math.min(a, b)));
 }

@@ -7,6 +7,7 @@ import type { System } from '../../base/runtime/interfaces.ts';
 const idleMs = 60_000;
 const cursorPattern = /^(\d{1,15}):(\d{1,15})$/;
 
+export const finalCursor = '0';
 export const expiredCursorMessage =
   'ERR the cursor has expired, or the key has a new coordinator; start again with cursor 0';
 

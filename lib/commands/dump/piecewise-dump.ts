@@ -3,11 +3,9 @@
  * payload, as the value was at one instant. SAVE uses it to keep its memory bounded.
  */
 
-import { CodecError } from '../../base/byte-reader.ts';
 import { emptyBytes } from '../../base/bytes.ts';
-import { notLoaded, RedisError, StoreError } from '../../base/errors.ts';
+import { RedisError } from '../../base/errors.ts';
 import { andThen } from '../../base/maybe-promise.ts';
-import { yieldToEventLoop } from '../../base/runtime/time-slicing.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import { dumpFooterBytes, encodeDump, valueTypeCode, writeElements } from '../../redis/rdb/dump.ts';
 import { RdbWriter } from '../../redis/rdb/rdb-writer.ts';
@@ -15,11 +13,16 @@ import { entriesPerPack, writeStreamPack, writeStreamTrailer } from '../../redis
 import type { Reply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { databaseKeyId } from '../../replication/transactions/transaction.ts';
-import type { IndexSnapshot } from '../../storage/replica/indexes/index-snapshot.ts';
 import { anyElementsOf, atomicOnFirstKey } from '../collections/elements.ts';
+import {
+  canTakeSnapshot,
+  estimatedBytes,
+  pieceBytes,
+  SnapshotTransfer,
+} from '../collections/snapshot-transfer.ts';
 import type { Command, CommandContext, Handler } from '../core/command.ts';
 import {
-  expiredCursorMessage,
+  finalCursor,
   formatTransferCursor,
   parseTransferCursor,
 } from '../dump-files/value-transfers.ts';
@@ -30,71 +33,38 @@ import { Stream, toStreamEntry } from '../stream/stream.ts';
 import { currentTransaction } from '../transactions/atomic-handler.ts';
 import { streamTrailer, toRdbCollection, toRdbElements } from './contents.ts';
 
-const pieceBytes = 512 * 1024;
-/** Approximate memory that serializing an element takes, besides its name and value. */
-const elementBytes = 64;
-export const finalCursor = '0';
 /** Returned in place of a large value, so that looking at many keys pins none of them. */
 const startCursor = 'start';
 
-class PiecewiseDump {
-  /** The bytes before and after the elements. */
-  readonly header: Buffer;
-  readonly #trailer: Buffer = emptyBytes;
-  /** The rank of the first element to write. A stream has other elements before its entries. */
-  readonly first: number = 0;
-  readonly expireAtMs: number;
-  readonly #snapshot: IndexSnapshot;
-  readonly #kind: KeyElements['kind'];
-  readonly #perPack: number = 1;
-
-  constructor(call: CommandContext, elements: KeyElements) {
-    this.#kind = elements.kind;
-    this.expireAtMs = elements.expireAtMs;
-    let count = elements.size;
-    if (elements.kind === 'stream') {
-      const stream = new Stream(elements);
+/** Returns the bytes before the elements, and the transfer of the rest. */
+function startDump(call: CommandContext, elements: KeyElements): [Buffer, SnapshotTransfer] {
+  const { kind, size } = elements;
+  const headerFor = (count: number): Buffer =>
+    Buffer.from(new RdbWriter().byte(valueTypeCode(kind)).writeLength(count).finish());
+  if (kind !== 'stream') {
+    const encode = (piece: readonly Element[]): Buffer => {
       const writer = new RdbWriter();
-      writer.heartbeat = call.deps.health.heartbeat;
-      writeStreamTrailer(writer, streamTrailer(stream), stream.length, stream.firstId);
-      this.#trailer = Buffer.from(writer.finish());
-      this.first = elements.size - stream.length;
-      this.#perPack = entriesPerPack(elements.textBytes / elements.size);
-      count = Math.ceil(stream.length / this.#perPack);
-    }
-    this.header = Buffer.from(
-      new RdbWriter().byte(valueTypeCode(elements.kind)).writeLength(count).finish(),
-    );
-    this.#snapshot = elements.snapshot();
+      writeElements(writer, toRdbElements(kind, piece));
+      return writer.finish();
+    };
+    return [headerFor(size), new SnapshotTransfer(elements, { from: 0, to: size }, encode)];
   }
-
-  /** Returns the piece that starts at `rank`, and the rank of the next one, if there is any. */
-  async read(rank: number): Promise<{ bytes: Buffer; next: number | undefined }> {
-    const elements = rank < this.first ? undefined : await this.#readElements(rank);
-    if (elements === undefined) throw new RedisError(expiredCursorMessage);
+  const stream = new Stream(elements);
+  const trailerWriter = new RdbWriter();
+  trailerWriter.heartbeat = call.deps.health.heartbeat;
+  writeStreamTrailer(trailerWriter, streamTrailer(stream), stream.length, stream.firstId);
+  const trailer = Buffer.from(trailerWriter.finish());
+  const perPack = entriesPerPack(elements.textBytes / size);
+  const encode = (piece: readonly Element[], isLast: boolean): Buffer => {
     const writer = new RdbWriter();
-    if (this.#kind !== 'stream') writeElements(writer, toRdbElements(this.#kind, elements));
-    else {
-      for (let at = 0; at < elements.length; at += this.#perPack)
-        writeStreamPack(writer, elements.slice(at, at + this.#perPack).map(toStreamEntry));
-    }
-    const next = rank + elements.length;
-    if (next < this.#snapshot.size) return { bytes: writer.finish(), next };
-    return { bytes: writer.bytes(this.#trailer).finish(), next: undefined };
-  }
-
-  async #readElements(rank: number): Promise<readonly Element[] | undefined> {
-    try {
-      return await this.#snapshot.read(rank, pieceBytes, this.#perPack);
-    } catch (error) {
-      if (!(error instanceof StoreError || error instanceof CodecError)) throw error;
-      throw new RedisError(`ERR the value could not be read; try again: ${error.message}`);
-    }
-  }
-
-  close(): void {
-    this.#snapshot.close();
-  }
+    for (let at = 0; at < piece.length; at += perPack)
+      writeStreamPack(writer, piece.slice(at, at + perPack).map(toStreamEntry));
+    return writer.bytes(isLast ? trailer : emptyBytes).finish();
+  };
+  // A stream's entries follow its other elements.
+  const entries = { from: size - stream.length, to: size };
+  const transfer = new SnapshotTransfer(elements, entries, encode, perPack);
+  return [headerFor(Math.ceil(stream.length / perPack)), transfer];
 }
 
 /** Every reply has the next cursor, a piece and the expiry time. */
@@ -106,7 +76,7 @@ const dump: Handler = (call, args) => {
     if (current === undefined) return null;
     const { expireAtMs } = current;
     const elements = anyElementsOf(call, key);
-    if (elements?.isPaged && elements.textBytes + elements.size * elementBytes > 2 * pieceBytes)
+    if (elements && estimatedBytes(elements, elements.size) > 2 * pieceBytes)
       return isStart ? firstPiece(call, key, elements) : [startCursor, emptyBytes, expireAtMs];
     const value = elements
       ? toRdbCollection(call, elements)
@@ -117,18 +87,13 @@ const dump: Handler = (call, args) => {
 };
 
 function firstPiece(call: CommandContext, key: Buffer, elements: KeyElements): Reply {
-  const txn = currentTransaction(call);
-  if (txn.isSpeculative) throw notLoaded;
-  // Earlier commands of an ordered batch have committed by the next run.
-  if (elements.hasUnwrittenChanges)
-    txn.memoize('commit', () => yieldToEventLoop(call.deps.system.timers));
-  if (elements.hasUnwrittenChanges)
+  if (!canTakeSnapshot(call, elements))
     throw new RedisError('TRYAGAIN the key has uncommitted changes; dump it outside a transaction');
-  return txn.memoize('dump', () => {
-    const transfer = new PiecewiseDump(call, elements);
+  return currentTransaction(call).memoize('dump', () => {
+    const [header, transfer] = startDump(call, elements);
     const id = call.deps.disk.transfers.add(databaseKeyId(call.session.db, key), transfer);
-    const cursor = formatTransferCursor({ id, position: transfer.first });
-    return [cursor, transfer.header, transfer.expireAtMs];
+    const cursor = formatTransferCursor({ id, position: 0 });
+    return [cursor, header, transfer.expireAtMs];
   });
 }
 
@@ -136,7 +101,7 @@ function nextPiece(call: CommandContext, key: Buffer, cursor: Buffer): Reply {
   const txn = currentTransaction(call);
   const { transfers } = call.deps.disk;
   const { id, position } = parseTransferCursor(cursor);
-  const transfer = transfers.get(databaseKeyId(call.session.db, key), id, PiecewiseDump);
+  const transfer = transfers.get(databaseKeyId(call.session.db, key), id, SnapshotTransfer);
   const { bytes, next } = txn.memoize(`piece ${id} ${position}`, () => transfer.read(position));
   if (next !== undefined)
     return [formatTransferCursor({ id, position: next }), bytes, transfer.expireAtMs];

@@ -15,11 +15,11 @@ import { ErrorReply, ok, type Reply, SimpleString } from '../../redis/resp/reply
 import { maxScanPageKeys } from '../../replication/coordinator/common/coordinator.ts';
 import type { Command, CommandContext, CommandEntry, Handler } from '../core/command.ts';
 import { msToSeconds } from '../dump-files/saves.ts';
+import { finalCursor } from '../dump-files/value-transfers.ts';
 import { OptionReader } from '../protocol/arguments.ts';
 import { rediscoverLibraries } from '../scripting/libraries.ts';
 import { runInternal } from './internal-batch.ts';
 import { createInternalContext, withNewSession } from './internal-context.ts';
-import { finalCursor } from './piecewise-dump.ts';
 import { buildRequest } from './replay-table.ts';
 
 /**

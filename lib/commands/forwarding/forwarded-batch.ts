@@ -14,6 +14,7 @@
  *             2: the receiver runs the whole batch; the sender counts it
  *             4 (added to the above): report the keys that were read
  *             8 (added to the above): the commands come from a live import
+ *             16 (added to the above): the reply may be a handle (collections/long-replies.ts)
  *   reply     the reply of EXEC (redis/resp/reply-codec.ts)
  *             | with flag 4: varint count | each key that was read
  *             | the label of each unacknowledged pop (replication/transactions/unacked-pops.ts)
@@ -42,6 +43,7 @@ const initialBufferBytes = 128;
 const batchModes = { mayStop: 1, isCounted: 2 } as const;
 const reportsReadsFlag = 4;
 const replayFlag = 8;
+const handleFlag = 16;
 
 export interface Batch {
   readonly watched: readonly WatchedKey[];
@@ -56,6 +58,8 @@ export interface Batch {
    * them.
    */
   readonly isCounted?: boolean | undefined;
+  /** True if the only command may return a handle instead of a long reply. */
+  readonly takesHandle?: boolean | undefined;
   /** The ACL rules that apply to the batch's scripts. If omitted, scripts are unrestricted. */
   readonly rules?: string | undefined;
 }
@@ -88,7 +92,7 @@ export class RemoteBatch<T> implements RemoteTransaction<T> {
     const { canonicalCommands, notifier, scripts, session } = call;
     const { db, r, w, isReplaying } = session;
     const batch = this.#batch();
-    const { watched, commands, mayStop, isCounted } = batch;
+    const { watched, commands, mayStop, isCounted, takesHandle } = batch;
     const rules = rulesForScripts(call, batch);
     const reportsReads = needsReadReport(call, commands, isCounted === true);
     if (reportsReads) this.#watch ??= notifier.caches.watch(session, result);
@@ -108,6 +112,7 @@ export class RemoteBatch<T> implements RemoteTransaction<T> {
       rules,
       reportsReads,
       isReplaying,
+      takesHandle,
     });
   }
 
@@ -192,7 +197,10 @@ export function encodeBatch(batch: ForwardedBatch): Buffer {
   const mode =
     mayStop === true ? batchModes.mayStop : isCounted === true ? batchModes.isCounted : 0;
   const flags =
-    mode | (batch.reportsReads ? reportsReadsFlag : 0) | (batch.isReplaying ? replayFlag : 0);
+    mode |
+    (batch.reportsReads ? reportsReadsFlag : 0) |
+    (batch.isReplaying ? replayFlag : 0) |
+    (batch.takesHandle ? handleFlag : 0);
   if (flags > 0 || rules !== undefined) writer.byte(flags);
   if (rules !== undefined) writer.lengthPrefixed(Buffer.from(rules, 'latin1'));
   return writer.finish();
@@ -213,13 +221,27 @@ export function decodeBatch(source: Buffer): ForwardedBatch {
     }));
     const commands = readList(reader, () => readList(reader, text));
     const flags = reader.isAtEnd ? 0 : reader.byte();
-    const mode = flags & ~(reportsReadsFlag | replayFlag);
+    const mode = flags & ~(reportsReadsFlag | replayFlag | handleFlag);
     const rules = reader.isAtEnd ? undefined : text().toString('latin1');
     reader.expectEnd();
     const mayStop = mode === batchModes.mayStop;
-    const batch = { db, r, w, watched, commands, mayStop, isCounted: mode > 0, rules };
-    if ((flags & replayFlag) !== 0) return { ...batch, isReplaying: true };
-    return flags === mode ? batch : { ...batch, reportsReads: true };
+    const isCounted = mode > 0;
+    const reportsReads = (flags & reportsReadsFlag) !== 0;
+    const isReplaying = (flags & replayFlag) !== 0;
+    const takesHandle = (flags & handleFlag) !== 0;
+    return {
+      db,
+      r,
+      w,
+      watched,
+      commands,
+      mayStop,
+      isCounted,
+      rules,
+      reportsReads,
+      isReplaying,
+      takesHandle,
+    };
   } catch (error) {
     if (!(error instanceof CodecError)) throw error;
     throw new RedisError(`ERR ${error.message}`);

@@ -12,6 +12,7 @@ import {
   type LongDouble,
   parseLongDouble,
 } from '../../model/strings/long-double.ts';
+import type { Reply } from '../../redis/resp/reply.ts';
 import { Bulk, MapReply, ok, PairsReply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { removeNamed } from '../collections/bulk-removal.ts';
@@ -21,6 +22,7 @@ import {
   collectionWriter,
   type ElementsHandler,
   elementNamesFrom,
+  longCollectionReader,
   namesToBulks,
   notifyCollectionChanged,
   pointReader,
@@ -29,6 +31,7 @@ import {
   withArgumentCheck,
 } from '../collections/elements.ts';
 import { mapWithHeartbeats } from '../collections/heartbeat-loops.ts';
+import { handleIfLarge } from '../collections/long-replies.ts';
 import { checkSampleArgs, sampleElements, sampleWithReplacement } from '../collections/sampling.ts';
 import type { Command, CommandContext } from '../core/command.ts';
 import { firstArgumentKey } from '../metadata/command-metadata.ts';
@@ -92,8 +95,16 @@ function fieldReply({ name, value }: Element): readonly [Bulk, Bulk] {
   return [new Bulk(name), new Bulk(value)];
 }
 
-const hgetall: ElementsHandler = (fields, call) =>
+const hgetall: ElementsHandler = (fields, call, args) =>
+  handleIfLarge(call, argument(args, 1), fields, 'map', fieldReply) ??
   new MapReply(mapWithHeartbeats(call, fields, fieldReply));
+
+function listFields(part: 'name' | 'value'): ElementsHandler {
+  const toReply = (field: Element): Reply => new Bulk(field[part]);
+  return (fields, call, args) =>
+    handleIfLarge(call, argument(args, 1), fields, 'array', toReply) ??
+    mapWithHeartbeats(call, fields, toReply);
+}
 
 const hdel: ElementsHandler = (fields, call, args) => {
   const deleted = removeNamed(
@@ -213,7 +224,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Get all the fields and values in a hash',
     syntax: 'key',
-    handler: collectionReader('hash', hgetall),
+    handler: longCollectionReader('hash', hgetall),
   },
   {
     ...readAll,
@@ -222,7 +233,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Get all the fields in a hash',
     syntax: 'key',
-    handler: collectionReader('hash', (fields) => namesToBulks([...fields])),
+    handler: longCollectionReader('hash', listFields('name')),
   },
   {
     ...readAll,
@@ -231,7 +242,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Get all the values in a hash',
     syntax: 'key',
-    handler: collectionReader('hash', (fields) => [...fields].map(({ value }) => new Bulk(value))),
+    handler: longCollectionReader('hash', listFields('value')),
   },
   {
     ...read,

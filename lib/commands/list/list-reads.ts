@@ -6,6 +6,7 @@ import { ranksOfValue } from '../../model/collections/ordering.ts';
 import { Bulk } from '../../redis/resp/reply.ts';
 import { type ElementsHandler, toBulkOrNull } from '../collections/elements.ts';
 import { mapWithHeartbeats, sliceWithHeartbeats } from '../collections/heartbeat-loops.ts';
+import { handleIfLong } from '../collections/long-replies.ts';
 import {
   argument,
   OptionReader,
@@ -30,9 +31,16 @@ export function parseListRange(
 }
 
 export const lrange: ElementsHandler = (items, call, args) => {
-  const { from, to } = parseListRange(args, items.size);
-  const range = sliceWithHeartbeats(call, items.ranked('name'), [from, to]);
-  return mapWithHeartbeats(call, range, ({ value }) => new Bulk(value));
+  const range = parseListRange(args, items.size);
+  const toReply = ({ value }: Element): Bulk => new Bulk(value);
+  return (
+    handleIfLong(call, argument(args, 1), items, { range, shape: 'array', toReply }) ??
+    mapWithHeartbeats(
+      call,
+      sliceWithHeartbeats(call, items.ranked('name'), [range.from, range.to]),
+      toReply,
+    )
+  );
 };
 
 /** Returns the item at `index`. A negative index counts from the tail. */

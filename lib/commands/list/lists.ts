@@ -9,6 +9,7 @@ import {
   collectionWriter,
   type ElementsHandler,
   elementNamesFrom,
+  longCollectionReader,
   toBulkOrNull,
   toBulks,
   withArgumentCheck,
@@ -203,7 +204,7 @@ const itemCommands: readonly Command[] = [
     since: '1.0.0',
     summary: 'Get a range of elements from a list',
     syntax: 'key start stop',
-    handler: withArgumentCheck(validateRange, collectionReader('list', lrange)),
+    handler: withArgumentCheck(validateRange, longCollectionReader('list', lrange)),
   },
   {
     ...readDefaults,

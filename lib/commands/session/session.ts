@@ -150,6 +150,8 @@ export class Session implements PopRecipient {
    * True if the forwarding node handles statistics, the slow log and MONITOR for these commands.
    */
   isCountedByOrigin = false;
+  /** True while the reply may be a handle (collections/long-replies.ts). */
+  takesHandle = false;
   /** Collects the side effects of an operation that runs for another node's transaction. */
   keyEffects: KeyEffect[] | undefined;
 

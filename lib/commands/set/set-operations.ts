@@ -5,42 +5,35 @@ import { toHashableString } from '../../base/hashable.ts';
 import { andThen } from '../../base/maybe-promise.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import { type Reply, SetReply } from '../../redis/resp/reply.ts';
-import { crossShardStoreHandler, type SetOperationResult } from '../collections/cross-shard.ts';
-import { atomicOnKeys, namesToBulks, storeElements } from '../collections/elements.ts';
-import { mapWithHeartbeats } from '../collections/heartbeat-loops.ts';
+import { crossShardStoreHandler } from '../collections/cross-shard.ts';
+import { atomicOnKeys, namesToBulks } from '../collections/elements.ts';
 import {
+  costOf,
+  countIntersection,
   fetchSetSources,
   readSetSources,
   type SetOperation,
   type SetView,
   setDifference,
+  setIntersection,
 } from '../collections/set-sources.ts';
-import type { Command, CommandContext, Handler } from '../core/command.ts';
+import { type ComputedResult, storeResult } from '../collections/stored-results.ts';
+import type { Command, Handler } from '../core/command.ts';
 import { allArgumentKeys } from '../metadata/command-metadata.ts';
 import { setEvent } from '../notifications/notifier.ts';
 import { argument, OptionReader, parseIntegerInRange } from '../protocol/arguments.ts';
 import { sortIfIntset } from './member-order.ts';
 
-type Operation = (sets: readonly SetView[]) => Iterable<Element>;
+type Operation = (sets: readonly SetView[]) => Iterable<Element | undefined>;
 
-/** Iterates over the smallest set and yields the members that all other sets contain. */
-function* intersection(sets: readonly SetView[]): Iterable<Element> {
-  const [smallest, ...others] = sets.toSorted((a, b) => a.size - b.size);
-  for (const member of smallest ?? []) {
-    if (others.every((set) => set.has(member.name))) yield member;
-  }
-}
-
-function union(sets: readonly SetView[]): Iterable<Element> {
-  const members = new Map<string, Element>();
-  for (const set of sets)
-    for (const member of set) members.set(toHashableString(member.name), member);
-  return members.values();
+/** May yield a member several times. */
+function* allMembers(sets: readonly SetView[]): Iterable<Element> {
+  for (const set of sets) yield* set;
 }
 
 const operations: { readonly [name in SetOperation]: Operation } = {
-  union,
-  inter: intersection,
+  union: allMembers,
+  inter: setIntersection,
   diff: setDifference,
 };
 
@@ -48,8 +41,12 @@ const keysOf = (args: readonly Buffer[]): readonly Buffer[] => args.slice(1);
 
 function readHandler(name: SetOperation): Handler {
   const operation = operations[name];
-  const toReply = (sets: readonly SetView[]): Reply =>
-    new SetReply(namesToBulks(sortIfIntset([...operation(sets)])));
+  const toReply = (sets: readonly SetView[]): Reply => {
+    const members = new Map<string, Element>();
+    for (const member of operation(sets))
+      if (member) members.set(toHashableString(member.name), member);
+    return new SetReply(namesToBulks(sortIfIntset([...members.values()])));
+  };
   return atomicOnKeys(
     keysOf,
     (call, args) => toReply(readSetSources(call, keysOf(args), name, 'sets')),
@@ -59,18 +56,23 @@ function readHandler(name: SetOperation): Handler {
 
 function storeHandler(algebra: SetOperation): Handler {
   const operation = operations[algebra];
-  const compute = (call: CommandContext, sets: readonly SetView[]): SetOperationResult => {
-    const elements = mapWithHeartbeats(call, operation(sets), ({ name }) => [name, ''] as const);
-    return { kind: 'set', elements, event: setEvent(`s${algebra}store`) };
-  };
+  const resultOf = (sources: readonly SetView[]): ComputedResult => ({
+    kind: 'set',
+    event: setEvent(`s${algebra}store`),
+    sources,
+    cost: costOf(algebra, sources),
+    *compute(into) {
+      for (const member of operation(sources)) yield member && into.put(member.name, '');
+    },
+  });
   return atomicOnKeys(
     keysOf,
     (call, args) => {
-      const result = compute(call, readSetSources(call, args.slice(2), algebra, 'sets'));
-      return storeElements(call, argument(args, 1), result.kind, result.elements, result.event);
+      const sources = readSetSources(call, args.slice(2), algebra, 'sets');
+      return storeResult(call, argument(args, 1), resultOf(sources));
     },
     crossShardStoreHandler(keysOf, async (call, args) =>
-      compute(call, await fetchSetSources(call, args.slice(2), algebra, 'sets')),
+      resultOf(await fetchSetSources(call, args.slice(2), algebra, 'sets')),
     ),
   );
 }
@@ -90,16 +92,6 @@ function parseSintercard(args: readonly Buffer[]): { keys: readonly Buffer[]; li
     limit = parseIntegerInRange(options.value(), 0, max, "ERR LIMIT can't be negative");
   }
   return { keys: args.slice(2, keysEnd), limit };
-}
-
-function countIntersection(sets: readonly SetView[], limit: number): number {
-  const members = intersection(sets)[Symbol.iterator]();
-  let count = 0;
-  while (members.next().done !== true) {
-    count += 1;
-    if (count === limit) break;
-  }
-  return count;
 }
 
 const sintercard: Handler = atomicOnKeys(

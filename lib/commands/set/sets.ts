@@ -14,6 +14,7 @@ import {
   elementNamesFrom,
   elementsAt,
   elementsToChange,
+  longCollectionReader,
   namesToBulks,
   notifyCollectionChanged,
   pointReader,
@@ -21,6 +22,7 @@ import {
   toBulkOrNull,
   withArgumentCheck,
 } from '../collections/elements.ts';
+import { handleIfLarge } from '../collections/long-replies.ts';
 import {
   checkSampleArgs,
   sampleDistinct,
@@ -72,7 +74,9 @@ const srem: ElementsHandler = (set, call, args) => {
 
 const isMember = (set: KeyElements, member: Buffer): number => (set.has(mapKey(member)) ? 1 : 0);
 
-const smembers: ElementsHandler = (set) => new SetReply(namesToBulks(orderedSetMembers(set)));
+const smembers: ElementsHandler = (set, call, args) =>
+  handleIfLarge(call, argument(args, 1), set, 'set', ({ name }) => new Bulk(name)) ??
+  new SetReply(namesToBulks(orderedSetMembers(set)));
 
 const spop: ElementsHandler = (set, call, args) => {
   if (args.length > 2) return popMany(set, call, args);
@@ -214,7 +218,7 @@ export const setCommands: readonly Command[] = [
     since: '1.0.0',
     summary: 'Get all the members in a set',
     syntax: 'key',
-    handler: collectionReader('set', smembers),
+    handler: longCollectionReader('set', smembers),
   },
   {
     ...read,

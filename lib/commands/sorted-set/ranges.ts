@@ -2,6 +2,8 @@
 
 import { RedisError } from '../../base/errors.ts';
 import type { Element } from '../../model/collections/ordering.ts';
+import type { RankSpan } from '../../model/collections/selection.ts';
+import { Bulk } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import {
   atomicOnFirstKey,
@@ -11,7 +13,13 @@ import {
   notifyCollectionChanged,
   storeElements,
 } from '../collections/elements.ts';
-import { mapWithHeartbeats, sliceWithHeartbeats } from '../collections/heartbeat-loops.ts';
+import { sliceWithHeartbeats } from '../collections/heartbeat-loops.ts';
+import { handleIfLong, longReplyHandler } from '../collections/long-replies.ts';
+import {
+  type ComputedResult,
+  computeInMemory,
+  storeResult,
+} from '../collections/stored-results.ts';
 import type { CommandContext, Handler } from '../core/command.ts';
 import { sortedSetEvent } from '../notifications/notifier.ts';
 import {
@@ -20,10 +28,10 @@ import {
   OptionReader,
   parseClampedInteger,
 } from '../protocol/arguments.ts';
-import { keyOperation } from '../transactions/key-operations.ts';
+import { anyKeyIsRemote, keyOperation } from '../transactions/key-operations.ts';
 import { type RangeKind, type RangeResolver, rangeParsers } from './bounds.ts';
 import { removeRankRange } from './pops.ts';
-import { membersReply } from './replies.ts';
+import { membersReply, memberWithScore } from './replies.ts';
 
 /**
  * Options implied by the command name, as in ZREVRANGEBYSCORE. Unset ones come from the arguments.
@@ -80,34 +88,63 @@ const limitByRankError =
   'ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX';
 const withScoresByLexError = 'ERR syntax error, WITHSCORES not supported in combination with BYLEX';
 
-function membersIn(call: CommandContext, members: KeyElements, query: Query): readonly Element[] {
+function ranksIn(members: KeyElements, query: Query): RankSpan {
   const { range, isReverse, offset, count } = query;
-  const ranked = members.ranked('value');
-  const [from, to] = range(ranked);
-  if (offset < 0) return [];
+  const [from, to] = range(members.ranked('value'));
+  if (offset < 0) return [0, 0];
   const limit = count < 0 ? Number.POSITIVE_INFINITY : count;
   return isReverse
-    ? sliceWithHeartbeats(call, ranked, [Math.max(from, to - offset - limit), to - offset], true)
-    : sliceWithHeartbeats(call, ranked, [from + offset, Math.min(to, from + offset + limit)]);
+    ? [Math.max(from, to - offset - limit), to - offset]
+    : [from + offset, Math.min(to, from + offset + limit)];
 }
 
+const memberReply = ({ name }: Element): Bulk => new Bulk(name);
+
 export function zrange(variant: RangeVariant = {}): Handler {
-  return atomicOnFirstKey((call, args) => {
+  return longReplyHandler((call, args) => {
     const query = parseQuery(args, 2, variant);
-    const members = elementsToRead(call, argument(args, 1), 'sortedSet');
-    return membersReply(call, membersIn(call, members, query), query.withScores);
+    const { isReverse, withScores } = query;
+    const key = argument(args, 1);
+    const members = elementsToRead(call, key, 'sortedSet');
+    const ranks = ranksIn(members, query);
+    const handle = handleIfLong(call, key, members, {
+      range: { from: ranks[0], to: ranks[1], isByValue: true, isReverse },
+      shape: withScores ? 'pairs' : 'array',
+      toReply: withScores ? memberWithScore : memberReply,
+    });
+    if (handle !== undefined) return handle;
+    const found = sliceWithHeartbeats(call, members.ranked('value'), ranks, isReverse);
+    return membersReply(call, found, withScores);
   });
 }
 
-const rangeToStore = keyOperation('zrangestore', (call, key, args: readonly Buffer[]) => {
+function rangeToStore(call: CommandContext, key: Buffer, args: readonly Buffer[]): ComputedResult {
   const query = parseQuery(args, 3, {}, false);
-  const found = membersIn(call, elementsToRead(call, key, 'sortedSet'), query);
-  return mapWithHeartbeats(call, found, ({ name, value }) => [name, value] as const);
-});
+  const members = elementsToRead(call, key, 'sortedSet');
+  const [from, to] = ranksIn(members, query);
+  return {
+    kind: 'sortedSet',
+    event: zrangestoreEvent,
+    sources: [members],
+    cost: to - from,
+    *compute(into) {
+      for (const { name, value } of members.ranked('value').range(from, to, query.isReverse))
+        yield into.put(name, value);
+    },
+  };
+}
+
+const zrangestoreEvent = sortedSetEvent('zrangestore');
+const remoteRangeToStore = keyOperation('zrangestore', (call, key, args: readonly Buffer[]) =>
+  computeInMemory(call, rangeToStore(call, key, args)),
+);
 
 export const zrangestore: Handler = atomicOnKeys(firstTwoKeys, (call, args) => {
-  const found = rangeToStore(call, argument(args, 2), args);
-  return storeElements(call, argument(args, 1), 'sortedSet', found, sortedSetEvent('zrangestore'));
+  const [target, source] = [argument(args, 1), argument(args, 2)];
+  if (!anyKeyIsRemote(call, [source]))
+    return storeResult(call, target, rangeToStore(call, source, args));
+  const found = remoteRangeToStore(call, source, args);
+  return storeElements(call, target, 'sortedSet', found, zrangestoreEvent);
 });
 
 export function zcount(by: RangeKind): Handler {

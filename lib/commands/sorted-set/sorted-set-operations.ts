@@ -6,18 +6,23 @@
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { toHashableString } from '../../base/hashable.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
+import type { Element } from '../../model/collections/ordering.ts';
 import { decodeScore, encodeScore } from '../../model/collections/scores.ts';
 import { Bulk, DoubleReply, PairsReply, type Reply } from '../../redis/resp/reply.ts';
-import { crossShardStoreHandler, type SetOperationResult } from '../collections/cross-shard.ts';
-import { atomicOnKeys, storeElements } from '../collections/elements.ts';
+import { crossShardStoreHandler } from '../collections/cross-shard.ts';
+import { atomicOnKeys } from '../collections/elements.ts';
 import { mapWithHeartbeats, sortWithHeartbeats } from '../collections/heartbeat-loops.ts';
 import {
+  costOf,
+  countIntersection,
   setDifference as differenceOfSets,
   fetchSetSources,
   readSetSources,
   type SetOperation,
   type SetView,
+  setIntersection,
 } from '../collections/set-sources.ts';
+import { type ComputedResult, storeResult } from '../collections/stored-results.ts';
 import type { CommandContext, Handler } from '../core/command.ts';
 import { keysAfterNumkeys } from '../metadata/command-metadata.ts';
 import { sortedSetEvent } from '../notifications/notifier.ts';
@@ -45,42 +50,53 @@ const aggregates: ReadonlyMap<string, Aggregate> = new Map([
   ['max', (a, b) => (b > a ? b : a)],
 ]);
 
-type Operation = (sources: readonly Source[], aggregate: Aggregate) => Iterable<Scored>;
-type Scored = readonly [name: string, score: number];
+/** The scores of the result so far. */
+interface Scores {
+  get(name: string): number | undefined;
+  set(name: string, score: number): void;
+}
 
-const operations = { union, inter: intersection, diff: difference } as const;
+/** Adds the result to `scores`, and yields for each member that it visits. */
+type Operation = (
+  scores: Scores,
+  sources: readonly Source[],
+  aggregate: Aggregate,
+) => Iterable<void>;
 
-function union(sources: readonly Source[], aggregate: Aggregate): Iterable<Scored> {
-  const scores = new Map<string, Scored>();
-  for (const { members, weight } of smallestFirst(sources)) {
+const operations: { readonly [name in SetOperation]: Operation } = {
+  union,
+  inter: intersection,
+  diff: difference,
+};
+
+function* union(scores: Scores, sources: readonly Source[], aggregate: Aggregate): Iterable<void> {
+  for (const [at, { members, weight }] of smallestFirst(sources).entries()) {
     for (const { name, value } of members) {
       const score = weighted(value, weight);
-      const id = toHashableString(name);
-      const before = scores.get(id)?.[1];
-      scores.set(id, [name, before === undefined ? score : aggregate(before, score)]);
+      const before = at === 0 ? undefined : scores.get(name);
+      yield scores.set(name, before === undefined ? score : aggregate(before, score));
     }
   }
-  return scores.values();
 }
 
-/** Iterates over the smallest input and yields the members that all other inputs contain. */
-function* intersection(sources: readonly Source[], aggregate: Aggregate): Iterable<Scored> {
+function* intersection(
+  scores: Scores,
+  sources: readonly Source[],
+  aggregate: Aggregate,
+): Iterable<void> {
   const [smallest, ...others] = smallestFirst(sources);
-  if (smallest === undefined) return;
-  for (const { name, value } of smallest.members) {
-    if (!others.every(({ members }) => members.has(name))) continue;
-    const score = others.reduce(
+  const scoreOf = ({ name, value }: Element): number =>
+    others.reduce(
       (total, { members, weight }) => aggregate(total, product(members.get(name) ?? '', weight)),
-      weighted(value, smallest.weight),
+      weighted(value, smallest?.weight ?? 1),
     );
-    yield [name, score];
-  }
+  for (const member of setIntersection(sources.map(({ members }) => members)))
+    yield member && scores.set(member.name, scoreOf(member));
 }
 
-/** Yields the members of the first input that no other input contains. */
-function* difference(sources: readonly Source[]): Iterable<Scored> {
-  const left = differenceOfSets(sources.map(({ members }) => members));
-  for (const { name, value } of left) yield [name, weighted(value, 1)];
+function* difference(scores: Scores, sources: readonly Source[]): Iterable<void> {
+  for (const member of differenceOfSets(sources.map(({ members }) => members)))
+    yield member && scores.set(member.name, weighted(member.value, 1));
 }
 
 /**
@@ -143,13 +159,12 @@ interface Result extends SortedSetMember {
 }
 
 interface Combination {
-  readonly found: readonly Result[];
+  run(scores: Scores): Iterable<void>;
   readonly withScores: boolean;
 }
 
 /** `numkeys key [key ...] [WEIGHTS weight ...] [AGGREGATE SUM | MIN | MAX] [WITHSCORES]` */
-function combine(
-  call: CommandContext,
+function parseCombination(
   sources: readonly SetView[],
   args: readonly Buffer[],
   countAt: number,
@@ -173,17 +188,19 @@ function combine(
     else options.reject();
   }
   const weightedSources = sources.map((members, at) => ({ members, weight: weights[at] ?? 1 }));
-  const operation: Operation = operations[name];
-  const found = mapWithHeartbeats(
-    call,
-    operation(weightedSources, aggregate as Aggregate),
-    ([member, score]) => ({
-      name: member,
-      value: encodeScore(score),
-      score,
-    }),
-  );
-  return { found, withScores };
+  const run = (scores: Scores) => operations[name](scores, weightedSources, aggregate as Aggregate);
+  return { run, withScores };
+}
+
+function collectResults(call: CommandContext, { run }: Combination): readonly Result[] {
+  const results = new Map<string, Result>();
+  const scores: Scores = {
+    get: (name) => results.get(toHashableString(name))?.score,
+    set: (name, score) =>
+      results.set(toHashableString(name), { name, value: encodeScore(score), score }),
+  };
+  for (const _ of run(scores)) call.deps.health.heartbeat();
+  return [...results.values()];
 }
 
 function byScore(a: SortedSetMember, b: SortedSetMember): number {
@@ -197,9 +214,9 @@ export function createZsetOperationHandler(name: SetOperation): Handler {
     sources: readonly SetView[],
     args: readonly Buffer[],
   ): Reply => {
-    const { found, withScores } = combine(call, sources, args, 1, name);
-    const sorted = sortWithHeartbeats(call, found, byScore);
-    if (!withScores) return membersReply(call, sorted, false);
+    const combination = parseCombination(sources, args, 1, name);
+    const sorted = sortWithHeartbeats(call, collectResults(call, combination), byScore);
+    if (!combination.withScores) return membersReply(call, sorted, false);
     return new PairsReply(
       mapWithHeartbeats(call, sorted, ({ name: member, score }) => [
         new Bulk(member),
@@ -219,27 +236,29 @@ export function createZsetStoreHandler(name: SetOperation): Handler {
     argument(args, 1),
     ...keysAfterNumkeys(args, 2),
   ];
-  const compute = (
-    call: CommandContext,
-    sources: readonly SetView[],
-    args: readonly Buffer[],
-  ): SetOperationResult => {
-    const { found } = combine(call, sources, args, 2, name);
-    const elements = mapWithHeartbeats(
-      call,
-      found,
-      (member) => [member.name, member.value] as const,
-    );
-    return { kind: 'sortedSet', elements, event: sortedSetEvent(`z${name}store`) };
+  const resultOf = (sources: readonly SetView[], args: readonly Buffer[]): ComputedResult => {
+    const { run } = parseCombination(sources, args, 2, name);
+    return {
+      kind: 'sortedSet',
+      event: sortedSetEvent(`z${name}store`),
+      sources,
+      cost: costOf(name, sources),
+      compute: (into) =>
+        run({
+          get: (member) => {
+            const value = into.get(member);
+            return value === undefined ? undefined : decodeScore(value);
+          },
+          set: (member, score) => into.put(member, encodeScore(score)),
+        }),
+    };
   };
   return atomicOnKeys(
     keysOf,
-    (call, args) => {
-      const result = compute(call, readSources(call, args, 2, name), args);
-      return storeElements(call, argument(args, 1), result.kind, result.elements, result.event);
-    },
+    (call, args) =>
+      storeResult(call, argument(args, 1), resultOf(readSources(call, args, 2, name), args)),
     crossShardStoreHandler(keysOf, async (call, args) =>
-      compute(call, await fetchSources(call, args, 2, name), args),
+      resultOf(await fetchSources(call, args, 2, name), args),
     ),
   );
 }
@@ -247,12 +266,11 @@ export function createZsetStoreHandler(name: SetOperation): Handler {
 /** `ZINTERCARD numkeys key [key ...] [LIMIT limit]`. A limit of 0 means unlimited. */
 export const zintercard: Handler = atomicOnKeys(
   (args) => keysAfterNumkeys(args, 1),
-  (call, args) => countIntersection(readSources(call, args, 1, 'inter'), args),
-  async (call, args) => countIntersection(await fetchSources(call, args, 1, 'inter'), args),
+  (call, args) => countCommonMembers(readSources(call, args, 1, 'inter'), args),
+  async (call, args) => countCommonMembers(await fetchSources(call, args, 1, 'inter'), args),
 );
 
-function countIntersection(all: readonly SetView[], args: readonly Buffer[]): number {
-  const sources = all.map((members) => ({ members, weight: 1 }));
+function countCommonMembers(sources: readonly SetView[], args: readonly Buffer[]): number {
   const options = new OptionReader(args, 2 + sources.length);
   let limit = 0;
   while (!options.done) {
@@ -260,10 +278,5 @@ function countIntersection(all: readonly SetView[], args: readonly Buffer[]): nu
     const max = Number.MAX_SAFE_INTEGER;
     limit = parseIntegerInRange(options.value(), 0, max, "ERR LIMIT can't be negative");
   }
-  let count = 0;
-  for (const _ of intersection(sources, Math.max)) {
-    count += 1;
-    if (count === limit) break;
-  }
-  return count;
+  return countIntersection(sources, limit);
 }

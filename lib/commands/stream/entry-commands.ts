@@ -1,7 +1,11 @@
 /** Commands on the entries of a stream: XADD, XLEN, XRANGE, XREVRANGE, XDEL, XTRIM, XSETID. */
 
 import { RedisError } from '../../base/errors.ts';
+import type { Element } from '../../model/collections/ordering.ts';
 import { nullArray, ok, type Reply } from '../../redis/resp/reply.ts';
+import { elementsToRead } from '../collections/elements.ts';
+import { handleIfLong, longReplyHandler } from '../collections/long-replies.ts';
+import type { Handler } from '../core/command.ts';
 import { type Command, stableAcrossRetries, wallMsOf } from '../core/command.ts';
 import type { SloppyEffect } from '../metadata/command-metadata.ts';
 import { firstArgumentKey } from '../metadata/command-metadata.ts';
@@ -17,7 +21,7 @@ import {
   type StreamIdInputs,
   sequenceBlockOf,
 } from './id-generator.ts';
-import type { Stream } from './stream.ts';
+import { Stream, toStreamEntry } from './stream.ts';
 import { entryPrefix, entryWriter, stripPrefix } from './stream-format.ts';
 import {
   localWriter,
@@ -183,22 +187,29 @@ function rangeParser(startAt: number, endAt: number) {
   };
 }
 
-function rangeReply(stream: Stream, { count, ...range }: RangeRequest, reverse: boolean): Reply {
-  if (!stream.exists) return [];
-  if (count === 0) return nullArray;
-  const found: Reply[] = [];
-  for (const entry of stream.range(range, reverse)) {
-    if (found.push(streamEntryReply(entry)) >= count) break;
-  }
-  return found;
+const entryReply = (element: Element): Reply => streamEntryReply(toStreamEntry(element));
+
+function rangeHandler(isReverse: boolean): Handler {
+  const parse = isReverse ? rangeParser(3, 2) : rangeParser(2, 3);
+  return longReplyHandler((call, args) => {
+    const { count, ...ids } = parse(args);
+    const key = argument(args, 1);
+    const elements = elementsToRead(call, key, 'stream');
+    if (!elements.exists) return [];
+    if (count === 0) return nullArray;
+    const [first, end] = new Stream(elements).ranksOf(ids);
+    const from = isReverse ? Math.max(first, end - count) : first;
+    const to = Math.min(end, from + count);
+    const range = { from, to, isReverse };
+    return (
+      handleIfLong(call, key, elements, { range, shape: 'array', toReply: entryReply }) ??
+      Array.from(elements.range('name', from, to, isReverse), entryReply)
+    );
+  });
 }
 
-const xrange = streamReadHandler(rangeParser(2, 3), (stream, range) =>
-  rangeReply(stream, range, false),
-);
-export const xrevrange = streamReadHandler(rangeParser(3, 2), (stream, range) =>
-  rangeReply(stream, range, true),
-);
+const xrange = rangeHandler(false);
+export const xrevrange: Handler = rangeHandler(true);
 
 interface XsetidRequest {
   readonly lastId: StreamId;

@@ -158,8 +158,13 @@ export class Stream {
 
   /** Like `range`, but does not decode the entries. */
   entryElements({ from, to }: StreamIdRange = fullRange, reverse = false): Iterable<Element> {
+    return this.elements.range('name', ...this.ranksOf({ from, to }), reverse);
+  }
+
+  /** Returns the ranks of these entries among all elements. */
+  ranksOf({ from, to }: StreamIdRange): readonly [first: number, end: number] {
     const end = to === maxStreamId ? this.elements.size : this.#rankAfter(to);
-    return this.elements.range('name', this.#rankOf(entryElementName(from)), end, reverse);
+    return [this.#rankOf(entryElementName(from)), end];
   }
 
   /** Like `entryElements`, but the values may be cut short. */

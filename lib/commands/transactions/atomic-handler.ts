@@ -162,6 +162,8 @@ export interface AtomicHandlerOptions {
    */
   readonly isForwardable?: boolean;
   readonly traits?: TransactionTraits;
+  /** See `Batch`. */
+  readonly takesHandle?: boolean;
 }
 
 /**
@@ -173,7 +175,7 @@ export function atomicHandler(
   handler: Handler,
   keysOf: (args: readonly Buffer[]) => readonly Buffer[],
   crossShard: Handler = handler,
-  { looksUp, targetOf, isForwardable, traits }: AtomicHandlerOptions = {},
+  { looksUp, targetOf, isForwardable, traits, takesHandle }: AtomicHandlerOptions = {},
 ): Handler {
   const submit: Handler = (call, borrowedArgs) => {
     let args = borrowedArgs;
@@ -184,7 +186,7 @@ export function atomicHandler(
       deps.cluster.isMultiNode &&
       (contexts === undefined ||
         (isForwardable && !deps.keyspace.transactions.mayRunHere(db, keys)));
-    const batch = (): Batch => ({ watched: [], commands: [args], isCounted: true });
+    const batch = (): Batch => ({ watched: [], commands: [args], isCounted: true, takesHandle });
     const options: TransactionOptions<Reply> = {
       keys: keys.map((key) => ({ db, key })),
       r,
@@ -261,10 +263,10 @@ function asQueue(
 export function atomicOnlyHandler(
   handler: Handler,
   keysOf: (args: readonly Buffer[]) => readonly Buffer[],
-  looksUp?: PointLookupMode,
+  options: Pick<AtomicHandlerOptions, 'looksUp' | 'takesHandle'> = {},
 ): Handler {
   const crossShard = createCrossShardRejection(keysOf, noCommonOwnerError('command'));
-  return atomicHandler(handler, keysOf, crossShard, { looksUp, isForwardable: true });
+  return atomicHandler(handler, keysOf, crossShard, { ...options, isForwardable: true });
 }
 
 /** Unwraps the reply of a single-command batch. Throws if the command failed. */

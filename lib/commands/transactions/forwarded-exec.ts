@@ -23,8 +23,8 @@ export function runForwardedBatch(
   replayCommands: () => CommandIndex,
 ): MaybePromise<Buffer> {
   const { canonicalCommands, deps, session } = call;
-  const { db, r, w, watched, commands, isCounted, mayStop, reportsReads, rules, isReplaying } =
-    decodeBatch(body);
+  const batch = decodeBatch(body);
+  const { db, r, w, watched, commands, isCounted, mayStop, reportsReads, rules } = batch;
   session.db = db;
   session.r = r;
   session.w = w;
@@ -32,7 +32,8 @@ export function runForwardedBatch(
   session.isCountedByOrigin = isCounted === true;
   if (reportsReads === true) session.caching = collectingReads();
   if (rules !== undefined) session.user = deps.connections.users.remoteUser(rules);
-  session.isReplaying = isReplaying === true;
+  session.isReplaying = batch.isReplaying === true;
+  session.takesHandle = batch.takesHandle === true;
   const table = session.isReplaying ? replayCommands() : canonicalCommands;
   const queue = commands.map((args) => queuedCommand(table, args));
   const respond = (reply: Reply): MaybePromise<Buffer> => {

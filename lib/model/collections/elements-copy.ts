@@ -14,8 +14,9 @@ const elementsPerStep = 250;
  */
 export function* buildChunkedCollection(
   elements: Iterable<readonly [name: string, value: string]>,
-  { into, chunks, attach }: CopyDestination,
+  destination: CopyDestination,
 ): Generator<void> {
+  const { into, attach } = destination;
   let count = 0;
   for (const [name, value] of elements) {
     into.put(name, value);
@@ -25,6 +26,12 @@ export function* buildChunkedCollection(
     yield;
   }
   // Encode in a second pass, because the input may contain duplicate names.
+  yield* encodeChunks(destination);
+}
+
+/** Encodes all elements of the destination, yielding periodically. */
+export function* encodeChunks({ into, chunks }: CopyDestination): Generator<void> {
+  let count = 0;
   for (const { name, value } of into) {
     chunks.add(name, value);
     count += 1;

@@ -85,7 +85,7 @@ export class PagedStore implements ElementStore {
   readonly pager: Pager = new Pager();
   readonly primary: CountedTree;
   textBytes: number;
-  readonly #byValue: CountedTree;
+  readonly byValue: CountedTree;
   readonly #layout: ElementLayout;
   readonly #seed: number;
 
@@ -94,7 +94,7 @@ export class PagedStore implements ElementStore {
     this.#layout = layout;
     this.#seed = options.seed;
     this.primary = new CountedTree(this.pager, primaryFormat(options), limits, state.primary);
-    this.#byValue = new CountedTree(this.pager, valueFormat, limits, state.byValue);
+    this.byValue = new CountedTree(this.pager, valueFormat, limits, state.byValue);
     this.textBytes = state.textBytes;
     this.pager.storedBytes = state.storedBytes;
   }
@@ -113,7 +113,7 @@ export class PagedStore implements ElementStore {
     return {
       seed: this.#seed,
       primary: rootOf(primary),
-      byValue: rootOf(this.#byValue),
+      byValue: rootOf(this.byValue),
       textBytes,
       storedBytes,
     };
@@ -149,7 +149,7 @@ export class PagedStore implements ElementStore {
     if (before === value) return before;
     if (before !== undefined) this.#onRemoved(name, before);
     this.textBytes += name.length + value.length;
-    if (this.#layout.isSortedByValue(value)) this.#byValue.put(name, value);
+    if (this.#layout.isSortedByValue(value)) this.byValue.put(name, value);
     return before;
   }
 
@@ -162,7 +162,7 @@ export class PagedStore implements ElementStore {
   #onRemoved(name: string, value: PageValue): void {
     this.textBytes -= name.length + value.length;
     if (typeof value === 'string' && this.#layout.isSortedByValue(value))
-      this.#byValue.remove(name, value);
+      this.byValue.remove(name, value);
   }
 
   #resolve(name: string, value: PageValue | undefined): string | undefined {
@@ -170,7 +170,7 @@ export class PagedStore implements ElementStore {
   }
 
   ranked(order: ElementOrder): RankIndex {
-    if (order === 'value') return this.#byValue;
+    if (order === 'value') return this.byValue;
     assert(this.#layout.primaryOrder === 'name', 'this type of collection has no name order');
     return this.primary;
   }

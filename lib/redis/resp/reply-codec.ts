@@ -201,6 +201,7 @@ function writeKind(writer: ByteWriter, reply: TaggedReply, level: Level): void {
       break;
     case 'header':
     case 'raw':
+    case 'streamed':
       throw new AssertionFailure('a streamed reply is never forwarded');
     case 'push':
     case 'replies':

@@ -39,6 +39,7 @@ export type Reply =
   | RawBytes
   | PackedReply
   | OversizedReply
+  | StreamedReply
   | readonly Reply[];
 
 /** A bulk string held as latin1 text, the representation used for collection elements. */
@@ -242,6 +243,17 @@ export class RawBytes {
   }
   get kind(): 'raw' {
     return 'raw';
+  }
+}
+
+/** A reply whose parts are produced as the client reads them. Only a connection can send it. */
+export class StreamedReply {
+  readonly parts: AsyncIterable<Reply>;
+  constructor(parts: AsyncIterable<Reply>) {
+    this.parts = parts;
+  }
+  get kind(): 'streamed' {
+    return 'streamed';
   }
 }
 

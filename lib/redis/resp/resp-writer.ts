@@ -12,6 +12,7 @@
  * modified.
  */
 
+import { AssertionFailure } from '../../base/assert.ts';
 import {
   copyInto,
   emptyBytes,
@@ -292,6 +293,8 @@ export class ReplyWriter {
       case 'prepared':
         this.#appendChunk(reply.bytes(protocol, (whole) => encodeToBuffer(whole, protocol)));
         break;
+      case 'streamed':
+        throw new AssertionFailure('a streamed reply must be written in parts');
       default:
         reply satisfies never;
     }

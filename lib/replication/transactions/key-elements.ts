@@ -66,7 +66,7 @@ import {
   noWatermark,
   type PurgeWatermark,
 } from '../../storage/replica/collections/watermark.ts';
-import type { IndexSnapshot } from '../../storage/replica/indexes/index-snapshot.ts';
+import type { IndexSnapshot, SnapshotRange } from '../../storage/replica/indexes/index-snapshot.ts';
 import type { StagedRecord } from '../../storage/replica/staged-record.ts';
 import { counterTypeOf, previousElementSibling } from './element-counters.ts';
 import {
@@ -201,11 +201,23 @@ export class KeyElements {
   }
 
   /** Requires `isPaged`, and no unwritten changes. */
-  snapshot(): IndexSnapshot {
+  snapshot(range: SnapshotRange): IndexSnapshot {
     const { indexes, recordKey: meta } = this.#meta;
     const [owner, kind] = [this.#collection(), elementKinds[this.kind]];
     assert(indexes !== undefined, 'a paged collection must belong to a replica');
-    return indexes.snapshot({ meta, kind, elements: owner.of(kind), owner });
+    return indexes.snapshot({ meta, kind, elements: owner.of(kind), owner }, range);
+  }
+
+  /** Differs whenever the elements do, even after the collection has been evicted and loaded again. */
+  get version(): string {
+    return JSON.stringify([this.size, this.seen, this.#meta.vv]);
+  }
+
+  /** Collects the names of changed elements until the returned function is called. */
+  watch(changed: Set<string>): () => void {
+    const elements = this.#all();
+    elements.watch(changed);
+    return () => elements.unwatch(changed);
   }
 
   /** True if the collection has at least one element. */

@@ -15,6 +15,7 @@
  *
  *   open -> ending -> closed      ending: no new requests start, but replies are still sent
  */
+
 import type { Socket } from 'node:net';
 import { isBytes } from '../../base/bytes.ts';
 import { addListener, isExpected, isPromise, type MaybePromise } from '../../base/maybe-promise.ts';
@@ -22,11 +23,18 @@ import type { System } from '../../base/runtime/interfaces.ts';
 import type { CommandEntry } from '../../commands/core/command.ts';
 import type { Dispatch } from '../../commands/core/dispatch.ts';
 import { isKeyword, retainArguments } from '../../commands/protocol/arguments.ts';
+import { toErrorReply } from '../../commands/protocol/errors.ts';
 import type { Client, ClientUsage } from '../../commands/session/clients.ts';
 import type { ReplyStream, Session } from '../../commands/session/session.ts';
 import { isSubscribed } from '../../commands/session/session.ts';
 import type { OutputLimit } from '../../commands/settings/settings.ts';
-import { ErrorReply, nullArray, type Reply } from '../../redis/resp/reply.ts';
+import {
+  ErrorReply,
+  noReply,
+  nullArray,
+  type Reply,
+  StreamedReply,
+} from '../../redis/resp/reply.ts';
 import { type Request, RequestReader } from '../../redis/resp/resp-reader.ts';
 import type { OutputPages } from '../../redis/resp/resp-writer.ts';
 import { ByteWindow } from './byte-window.ts';
@@ -363,7 +371,9 @@ export class Connection implements Client, SchedulableConnection, ReplyReceiver,
     if (!isBytes(reply) && isPromise(reply)) {
       const mayOverlap = isExpected(reply) || dispatch.overlaps(this.session, request, command);
       this.#awaitReply(reply, mayOverlap !== true, request, command);
-    } else this.#replies.add(reply, this.session.protocol);
+    } else if (reply instanceof StreamedReply)
+      this.#awaitReply(Promise.resolve(reply), false, request, command);
+    else this.#replies.add(reply, this.session.protocol);
     if (this.#deferredPushes.length > 0)
       for (const message of this.#deferredPushes.splice(0)) this.pushAfterReplies(message);
     if (this.session.closing) this.#finish();
@@ -408,16 +418,38 @@ export class Connection implements Client, SchedulableConnection, ReplyReceiver,
 
   complete(pending: PendingReply, reply: Reply): void {
     if (this.#state === 'closed') return;
+    if (reply instanceof StreamedReply) pending.streamed = reply;
+    else this.#encode(pending, reply);
+    const { first } = this.#replies;
+    if (first?.streamed !== undefined) addListener(this.#sendParts(first, first.streamed), first);
+  }
+
+  /** Resolves with the reply's last part. */
+  async #sendParts(pending: PendingReply, { parts }: StreamedReply): Promise<Reply> {
+    pending.streamed = undefined;
+    try {
+      for await (const part of parts) {
+        await this.sendPart(part);
+        if (this.#state === 'closed') break;
+      }
+      return noReply;
+    } catch (error) {
+      return toErrorReply(error);
+    }
+  }
+
+  #encode(pending: PendingReply, reply: Reply): void {
+    const endsStream = this.#isStreaming && this.#replies.first === pending;
     this.#window.onReply(pending, this.#deps.system.clock);
     if (this.#deps.limits.closesOnUncertain && isUncertain(reply)) {
       this.#disconnect('the outcome of a request is unknown and close-on-uncertain is enabled');
       return;
     }
-    if (this.#isStreaming && reply instanceof ErrorReply) {
+    if (endsStream && reply instanceof ErrorReply) {
       this.#disconnect(`command failed after part of the reply was sent: ${reply.text}`);
       return;
     }
-    this.#isStreaming = false;
+    if (endsStream) this.#isStreaming = false;
     try {
       this.#byteWindow.release(
         pending,
@@ -465,7 +497,8 @@ export class Connection implements Client, SchedulableConnection, ReplyReceiver,
    */
   #canBufferInput(): boolean {
     const { authenticated, isPaused, wait } = this.session;
-    if (this.#output.hasBackpressure(authenticated)) return authenticated;
+    if (this.#output.hasBackpressure(authenticated) || this.#output.isAwaitingClient)
+      return authenticated;
     const { bufferedBytes } = this.#reader;
     const waits = isPaused || wait?.on === 'key';
     // Stop well below the query buffer limit, so that waiting cannot get the client disconnected.

@@ -5,9 +5,10 @@
  *
  * Invariant: the output can always be sent, and precedes all bytes held by pending replies.
  */
+
 import Denque from 'denque';
 import type { Listener } from '../../base/maybe-promise.ts';
-import type { Reply } from '../../redis/resp/reply.ts';
+import type { Reply, StreamedReply } from '../../redis/resp/reply.ts';
 import { type OutputPages, type Protocol, ReplyWriter } from '../../redis/resp/resp-writer.ts';
 import type { ReplyEstimate } from './byte-window.ts';
 
@@ -28,6 +29,8 @@ export class PendingReply implements Listener<Reply> {
   /** See `ByteWindow`. */
   reservedBytes = 0;
   estimate: ReplyEstimate | undefined;
+  /** A reply that waits until all earlier ones have been sent. */
+  streamed: StreamedReply | undefined;
   encoded: ReplyWriter | undefined;
   following: ReplyWriter | undefined;
   readonly #receiver: ReplyReceiver;
@@ -62,6 +65,10 @@ export class ReplyQueue {
    */
   get pendingCount(): number {
     return this.#pending.length;
+  }
+
+  get first(): PendingReply | undefined {
+    return this.#pending.peekFront();
   }
 
   /** Total number of pending replies reserved since the connection was opened. */

@@ -11,7 +11,7 @@ import { PageCache } from '../../../model/collections/pages/page-cache.ts';
 import { parentRecordKey, type RecordKey } from '../../records/record-key.ts';
 import { isLiveRow } from '../../records/stored-record.ts';
 import { IndexDirectory } from './index-directory.ts';
-import { IndexSnapshot } from './index-snapshot.ts';
+import { IndexSnapshot, type SnapshotRange } from './index-snapshot.ts';
 import { type IndexOwner, type IndexTarget, OpenIndex, type OpenIndexDeps } from './open-index.ts';
 import { type PageFile, PageFiles } from './page-files.ts';
 
@@ -157,11 +157,11 @@ export class IndexManager {
   }
 
   /** The collection must be large and have no unwritten changes. Close the snapshot when done. */
-  snapshot(target: IndexTarget): IndexSnapshot {
+  snapshot(target: IndexTarget, range: SnapshotRange): IndexSnapshot {
     const { limits, system } = this.#deps;
     this.attach(target);
     const { index } = this.#open.get(target.elements) as Tracked;
-    const snapshot = new IndexSnapshot(this.#indexDeps, index, limits.maxInlineBytes);
+    const snapshot = new IndexSnapshot(this.#indexDeps, index, range, limits.maxInlineBytes);
     this.#snapshots.set(snapshot, system.clock.monotonicMs());
     return snapshot;
   }

@@ -24,37 +24,48 @@ const maxSavedBytes = 4 * 1024 * 1024;
 /** An estimate of the memory of an element, so that a piece of tiny ones is bounded too. */
 const elementOverheadBytes = 64;
 
+/** The ranks [from, to) of the primary order, or of the value order. */
+export interface SnapshotRange {
+  readonly from: number;
+  readonly to: number;
+  readonly isByValue?: boolean;
+  readonly isReverse?: boolean;
+}
+
 export class IndexSnapshot implements PageReader {
   readonly index: OpenIndex;
   /** Set by every read, and cleared by the caller. */
   wasUsed = true;
   readonly #deps: OpenIndexDeps;
   readonly #tree: TreeReader;
+  readonly #range: SnapshotRange;
   readonly #visibility: Visibility;
   readonly #minRowBytes: number;
   /** The rows that have been replaced, or their page numbers in `#overflow`. */
   readonly #saved = new Map<string, Buffer | number>();
   #savedBytes = 0;
   #overflow: PageFile | undefined;
-  /** The name of the first element that may still be read, and its rank. */
-  #position = { rank: 0, prefix: 0, name: '' };
+  /** The name of the first element that may still be read, and its offset in the range. */
+  #position = { offset: 0, prefix: 0, name: '' };
   #isClosed = false;
 
   /** Rows shorter than `minRowBytes` have their value in the pages. */
-  constructor(deps: OpenIndexDeps, index: OpenIndex, minRowBytes: number) {
-    const { pager, primary } = index.paged;
+  constructor(deps: OpenIndexDeps, index: OpenIndex, range: SnapshotRange, minRowBytes: number) {
+    const { pager, primary, byValue } = index.paged;
+    const tree = range.isByValue ? byValue : primary;
+    this.#range = range;
     this.#deps = deps;
     this.index = index;
     this.#minRowBytes = minRowBytes;
     this.#visibility = index.visibility;
     pager.freeze();
-    this.#tree = new TreeReader(this, primary.format, primary);
+    this.#tree = new TreeReader(this, tree.format, tree);
     index.snapshots += 1;
     index.file.pin();
   }
 
   get size(): number {
-    return this.#tree.size;
+    return this.#range.to - this.#range.from;
   }
 
   get isClosed(): boolean {
@@ -62,19 +73,19 @@ export class IndexSnapshot implements PageReader {
   }
 
   /**
-   * Returns about `maxBytes` of elements from `rank` on, in primary order: a multiple of `multiple`,
-   * except at the end. Returns undefined if the snapshot is closed or a later rank has been read.
+   * Returns about `maxBytes` of elements from an offset in the range: a multiple of `multiple`,
+   * except at the end. Returns undefined if the snapshot is closed or a later offset has been read.
    * Rejects with a StoreError or CodecError if data is damaged.
    */
   async read(
-    rank: number,
+    offset: number,
     maxBytes: number,
     multiple: number,
   ): Promise<readonly Element[] | undefined> {
     this.wasUsed = true;
-    while (!this.#isClosed && rank >= this.#position.rank) {
+    while (!this.#isClosed && offset >= this.#position.offset) {
       try {
-        return this.#readNow(rank, maxBytes, multiple);
+        return this.#readNow(offset, maxBytes, multiple);
       } catch (error) {
         if (error instanceof StoreError || error instanceof CodecError)
           this.#deps.onFailure(this.index, error);
@@ -85,17 +96,21 @@ export class IndexSnapshot implements PageReader {
     return undefined;
   }
 
-  #readNow(rank: number, maxBytes: number, multiple: number): readonly Element[] {
+  #readNow(offset: number, maxBytes: number, multiple: number): readonly Element[] {
     const elements: Element[] = [];
     let bytes = 0;
-    for (const element of this.#tree.range(rank)) {
+    const { from, to, isReverse } = this.#range;
+    const rest = isReverse
+      ? this.#tree.range(from, to - offset, true)
+      : this.#tree.range(from + offset, to);
+    for (const element of rest) {
       elements.push(element);
       bytes += elementOverheadBytes + element.name.length + element.value.length;
       if (bytes >= maxBytes && elements.length % multiple === 0) break;
     }
     const name = elements[0]?.name;
     if (name !== undefined)
-      this.#position = { rank, name, prefix: this.#tree.format.prefixOf(name, '') };
+      this.#position = { offset, name, prefix: this.#tree.format.prefixOf(name, '') };
     return elements;
   }
 
@@ -122,6 +137,8 @@ export class IndexSnapshot implements PageReader {
   }
 
   #hasPassed(name: string): boolean {
+    // The value order omits no values.
+    if (this.#range.isByValue || this.#range.isReverse) return this.#range.isByValue === true;
     const prefix = this.#tree.format.prefixOf(name, '');
     const position = this.#position;
     return prefix === position.prefix ? name < position.name : prefix < position.prefix;

@@ -195,7 +195,9 @@ export class KeyLists {
 
   #save(): void {
     const { derived } = this.#store;
-    const lists = [...this.#lists].map(([db, { completeBelow }]) => [db, Math.max(completeBelow, 0)] as const);
+    const lists = [...this.#lists].map(
+      ([db, { completeBelow }]) => [db, Math.max(completeBelow, 0)] as const,
+    );
     const bytes = encodeKeyListState({ generation: derived.generation, lists });
     derived.queue(encodeMetadataRow(stateKey, bytes, this.#crc32));
   }
