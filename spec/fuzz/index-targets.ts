@@ -2,6 +2,7 @@
 
 import { Page, type TreeFormat } from '../../lib/model/collections/pages/page.ts';
 import {
+  damagedSuffix,
   decodeInlineRow,
   encodeInlineRow,
   type InlineElements,
@@ -64,7 +65,11 @@ export const indexTargets: readonly FuzzTarget[] = [
   codecTarget('inline collection', {
     values: [sampleInline(0), sampleInline(3)],
     write: encodeInlineRow,
-    read: decodeInlineRow,
+    read: (bytes) => {
+      const elements = decodeInlineRow(bytes);
+      elements.delete(damagedSuffix);
+      return elements;
+    },
     sized: sampleInline,
     errors: [],
   }),

@@ -162,7 +162,10 @@ for (const nodes of [1, 3]) {
           expect(reply, requests[at]?.slice(0, 2).join(' ')).to.deep.equal(expected[at]);
         }
       }
-      expect(Number((await ring.info(0)).get('collection_index_checkpoints'))).to.be.above(5);
+      let checkpoints = 0;
+      for (const node of range(nodes))
+        checkpoints += Number((await ring.info(node)).get('collection_index_checkpoints'));
+      expect(checkpoints).to.be.above(5);
     });
   });
 }

@@ -1,6 +1,6 @@
 /** Limits that give collections of a few elements deep trees, omitted values and frequent checkpoints. */
 import type { Random } from '../../lib/base/runtime/interfaces.ts';
-import { previewBytes } from '../../lib/model/collections/ordering.ts';
+import { previewBytes } from '../../lib/model/collections/pages/ordering.ts';
 import type { IndexLimits } from '../../lib/storage/replica/indexes/index-manager.ts';
 
 export function tinyIndexLimits(random: Pick<Random, 'below'>): IndexLimits {

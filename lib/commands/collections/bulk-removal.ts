@@ -6,7 +6,7 @@
 
 import { notLoaded, RedisError, StoreError } from '../../base/errors.ts';
 import { maxTrackedChanges } from '../../model/collections/elements.ts';
-import type { Element, ElementOrder } from '../../model/collections/ordering.ts';
+import type { Element, ElementOrder } from '../../model/collections/pages/ordering.ts';
 import {
   NameSelection,
   RangeSelection,

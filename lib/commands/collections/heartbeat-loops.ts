@@ -3,7 +3,7 @@
  * while they run, so that other ring members do not mark this node as down.
  */
 import { heartbeatMinItems } from '../../base/heartbeat-thresholds.ts';
-import type { Element, RankIndex } from '../../model/collections/ordering.ts';
+import type { Element, RankIndex } from '../../model/collections/pages/ordering.ts';
 import type { CommandContext } from '../core/command.ts';
 
 /** Like `Array.from`, but sends heartbeats during long loops. */

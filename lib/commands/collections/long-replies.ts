@@ -8,7 +8,7 @@
 import { assert } from '../../base/assert.ts';
 import { pooledCopy } from '../../base/bytes.ts';
 import { mapResult } from '../../base/maybe-promise.ts';
-import type { Element } from '../../model/collections/ordering.ts';
+import type { Element } from '../../model/collections/pages/ordering.ts';
 import {
   AggregateHeader,
   type Reply,

@@ -1,6 +1,6 @@
 /** Uniform random sampling of a collection's elements (HRANDFIELD, SRANDMEMBER, SPOP, ...). */
 import { RedisError, syntaxError } from '../../base/errors.ts';
-import type { Element } from '../../model/collections/ordering.ts';
+import type { Element } from '../../model/collections/pages/ordering.ts';
 import { int64Max, int64Min } from '../../model/strings/integers.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { databaseKeyId } from '../../replication/transactions/transaction.ts';

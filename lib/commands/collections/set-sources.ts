@@ -12,7 +12,7 @@ import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { andThen } from '../../base/maybe-promise.ts';
 import { forEachConcurrently } from '../../base/runtime/for-each-concurrently.ts';
 import { Elements } from '../../model/collections/elements.ts';
-import type { Element } from '../../model/collections/ordering.ts';
+import type { Element } from '../../model/collections/pages/ordering.ts';
 import { encodeScore } from '../../model/collections/scores.ts';
 import { Bulk, DoubleReply, PairsReply, type Reply, SetReply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';

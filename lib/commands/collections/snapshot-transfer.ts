@@ -2,7 +2,7 @@
 import { CodecError } from '../../base/byte-reader.ts';
 import { notLoaded, RedisError, StoreError } from '../../base/errors.ts';
 import { yieldToEventLoop } from '../../base/runtime/time-slicing.ts';
-import type { Element } from '../../model/collections/ordering.ts';
+import type { Element } from '../../model/collections/pages/ordering.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import type { IndexSnapshot, SnapshotRange } from '../../storage/replica/indexes/index-snapshot.ts';
 import type { CommandContext } from '../core/command.ts';

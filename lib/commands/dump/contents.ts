@@ -1,7 +1,7 @@
 /** Converts between a collection's elements and its RDB representation. */
 
 import { assignListPositions } from '../../model/collections/list-positions.ts';
-import type { Element } from '../../model/collections/ordering.ts';
+import type { Element } from '../../model/collections/pages/ordering.ts';
 import { decodeScore, encodeScore } from '../../model/collections/scores.ts';
 import type { StreamTrailer } from '../../redis/rdb/streams.ts';
 import type { RdbElements } from '../../redis/rdb/value.ts';

@@ -6,7 +6,7 @@
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { andThen } from '../../base/maybe-promise.ts';
-import type { Element } from '../../model/collections/ordering.ts';
+import type { Element } from '../../model/collections/pages/ordering.ts';
 import { dumpFooterBytes, encodeDump, valueTypeCode, writeElements } from '../../redis/rdb/dump.ts';
 import { RdbWriter } from '../../redis/rdb/rdb-writer.ts';
 import { entriesPerPack, writeStreamPack, writeStreamTrailer } from '../../redis/rdb/streams.ts';

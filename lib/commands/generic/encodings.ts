@@ -4,7 +4,7 @@
  * ENCODING.
  */
 import { fromMapKey } from '../../base/bytes.ts';
-import type { Element } from '../../model/collections/ordering.ts';
+import type { Element } from '../../model/collections/pages/ordering.ts';
 import { parseInt64 } from '../../model/strings/integers.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import type { Settings } from '../settings/settings.ts';

@@ -3,7 +3,7 @@
 import { fromMapKey, fromMapKeyPooled, mapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { toHashableString } from '../../base/hashable.ts';
-import type { Element } from '../../model/collections/ordering.ts';
+import type { Element } from '../../model/collections/pages/ordering.ts';
 import { counterType } from '../../model/counters/amounts.ts';
 import { addInt64, parseInteger } from '../../model/strings/integers.ts';
 import {

@@ -6,7 +6,7 @@
 
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { positionAfter, positionBefore } from '../../model/collections/list-positions.ts';
-import type { Element } from '../../model/collections/ordering.ts';
+import type { Element } from '../../model/collections/pages/ordering.ts';
 import type { RankSpan } from '../../model/collections/selection.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { type RemovalTarget, removeElements, removeSpans } from '../collections/bulk-removal.ts';

@@ -1,8 +1,8 @@
 /** Read-only list commands: LRANGE, LINDEX and LPOS. */
 
 import { mapKey } from '../../base/bytes.ts';
-import type { Element } from '../../model/collections/ordering.ts';
-import { ranksOfValue } from '../../model/collections/ordering.ts';
+import type { Element } from '../../model/collections/pages/ordering.ts';
+import { ranksOfValue } from '../../model/collections/pages/ordering.ts';
 import { Bulk } from '../../redis/resp/reply.ts';
 import { type ElementsHandler, toBulkOrNull } from '../collections/elements.ts';
 import { mapWithHeartbeats, sliceWithHeartbeats } from '../collections/heartbeat-loops.ts';

@@ -7,8 +7,8 @@ import {
   positionBefore,
   positionBetween,
 } from '../../model/collections/list-positions.ts';
-import type { Element } from '../../model/collections/ordering.ts';
-import { ranksOfValue } from '../../model/collections/ordering.ts';
+import type { Element } from '../../model/collections/pages/ordering.ts';
+import { ranksOfValue } from '../../model/collections/pages/ordering.ts';
 import { ok } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { type ElementsHandler, notifyCollectionChanged } from '../collections/elements.ts';

@@ -2,7 +2,7 @@
  * The order of set members in replies. Members are returned in insertion order, except that small
  * integer sets are sorted, because Redis sorts intsets and applications have come to rely on it.
  */
-import type { Element } from '../../model/collections/ordering.ts';
+import type { Element } from '../../model/collections/pages/ordering.ts';
 import { fitsInt64 } from '../../model/strings/integers.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 

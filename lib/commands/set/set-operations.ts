@@ -3,7 +3,7 @@
 import { RedisError } from '../../base/errors.ts';
 import { toHashableString } from '../../base/hashable.ts';
 import { andThen } from '../../base/maybe-promise.ts';
-import type { Element } from '../../model/collections/ordering.ts';
+import type { Element } from '../../model/collections/pages/ordering.ts';
 import { type Reply, SetReply } from '../../redis/resp/reply.ts';
 import { crossShardStoreHandler } from '../collections/cross-shard.ts';
 import { atomicOnKeys, namesToBulks } from '../collections/elements.ts';

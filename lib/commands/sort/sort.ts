@@ -8,7 +8,7 @@ import { collatorOf } from '../../base/collation.ts';
 import { notAnInteger, RedisError, wrongType } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { assignListPositions } from '../../model/collections/list-positions.ts';
-import type { Element } from '../../model/collections/ordering.ts';
+import type { Element } from '../../model/collections/pages/ordering.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import {

@@ -6,7 +6,7 @@
 import { mapKey } from '../../base/bytes.ts';
 import { parseDouble } from '../../base/double-text.ts';
 import { RedisError } from '../../base/errors.ts';
-import type { Element, RankIndex } from '../../model/collections/ordering.ts';
+import type { Element, RankIndex } from '../../model/collections/pages/ordering.ts';
 import { encodeScore } from '../../model/collections/scores.ts';
 import type { RankSpan } from '../../model/collections/selection.ts';
 import { parseClampedInteger } from '../protocol/arguments.ts';

@@ -4,7 +4,7 @@
 
 import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
-import type { Element } from '../../model/collections/ordering.ts';
+import type { Element } from '../../model/collections/pages/ordering.ts';
 import type { RankSpan } from '../../model/collections/selection.ts';
 import { nullArray, type Reply } from '../../redis/resp/reply.ts';
 import { type RemovalTarget, removeElements, removeSpans } from '../collections/bulk-removal.ts';

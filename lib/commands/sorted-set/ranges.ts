@@ -1,7 +1,7 @@
 /** ZRANGE and its legacy variants, ZRANGESTORE, and the commands that count or remove a range. */
 
 import { RedisError } from '../../base/errors.ts';
-import type { Element } from '../../model/collections/ordering.ts';
+import type { Element } from '../../model/collections/pages/ordering.ts';
 import type { RankSpan } from '../../model/collections/selection.ts';
 import { Bulk } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';

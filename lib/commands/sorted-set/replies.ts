@@ -1,5 +1,5 @@
 /** Builds Redis replies from sorted set members and scores. */
-import type { Element } from '../../model/collections/ordering.ts';
+import type { Element } from '../../model/collections/pages/ordering.ts';
 import { decodeScore } from '../../model/collections/scores.ts';
 import { Bulk, DoubleReply, PairsReply, type Reply } from '../../redis/resp/reply.ts';
 import { mapWithHeartbeats } from '../collections/heartbeat-loops.ts';

@@ -6,7 +6,7 @@
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { toHashableString } from '../../base/hashable.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
-import type { Element } from '../../model/collections/ordering.ts';
+import type { Element } from '../../model/collections/pages/ordering.ts';
 import { decodeScore, encodeScore } from '../../model/collections/scores.ts';
 import { Bulk, DoubleReply, PairsReply, type Reply } from '../../redis/resp/reply.ts';
 import { crossShardStoreHandler } from '../collections/cross-shard.ts';

@@ -1,6 +1,6 @@
 /** Delivers stream entries to the consumers of a group. */
 
-import type { Element } from '../../model/collections/ordering.ts';
+import type { Element } from '../../model/collections/pages/ordering.ts';
 import { nullArray, type Reply } from '../../redis/resp/reply.ts';
 import type { ConsumerGroup } from './consumer-group.ts';
 import { type DeliveryHistory, type WriterRange, withDelivered } from './delivery-history.ts';

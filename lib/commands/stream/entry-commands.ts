@@ -1,7 +1,7 @@
 /** Commands on the entries of a stream: XADD, XLEN, XRANGE, XREVRANGE, XDEL, XTRIM, XSETID. */
 
 import { RedisError } from '../../base/errors.ts';
-import type { Element } from '../../model/collections/ordering.ts';
+import type { Element } from '../../model/collections/pages/ordering.ts';
 import { nullArray, ok, type Reply } from '../../redis/resp/reply.ts';
 import { elementsToRead } from '../collections/elements.ts';
 import { handleIfLong, longReplyHandler } from '../collections/long-replies.ts';

@@ -6,7 +6,7 @@
  * it has checked each group for as long as the stream stays cached.
  */
 
-import type { Element, RankIndex } from '../../model/collections/ordering.ts';
+import type { Element, RankIndex } from '../../model/collections/pages/ordering.ts';
 import { type DeliveryHistory, includedUpTo, wasDelivered } from './delivery-history.ts';
 import type { Stream } from './stream.ts';
 import { entryPrefix, entryWriter, type GroupState, stripPrefix } from './stream-format.ts';

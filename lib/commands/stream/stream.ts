@@ -1,6 +1,6 @@
 /** Stream operations, implemented on top of the key's collection elements. */
 
-import type { Element } from '../../model/collections/ordering.ts';
+import type { Element } from '../../model/collections/pages/ordering.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { removeSpans } from '../collections/bulk-removal.ts';
 import type { CommandContext } from '../core/command.ts';

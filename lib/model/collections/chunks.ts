@@ -6,7 +6,7 @@
  *   chunk = kind u8 | (name length varint | value length varint | name | value) each
  */
 import { readLatin1 } from '../../base/bytes.ts';
-import type { Element } from './ordering.ts';
+import type { Element } from './pages/ordering.ts';
 
 /** A chunk of this size takes a few milliseconds to decode. */
 const targetChunkBytes = 64 * 1024;

@@ -1,5 +1,5 @@
 /** The interface shared by the two representations of a collection (elements.ts). */
-import type { Element, ElementOrder, RankIndex } from './ordering.ts';
+import type { Element, ElementOrder, RankIndex } from './pages/ordering.ts';
 
 export interface ElementPage {
   /** The cursor of the next page, or 0 at the end. */

@@ -7,7 +7,6 @@
  */
 import { notLoaded } from '../../base/errors.ts';
 import type { ElementPage } from './element-store.ts';
-import type { Element, ElementOrder, RankIndex } from './ordering.ts';
 import {
   defaultPageLimits,
   type ElementLayout,
@@ -16,6 +15,7 @@ import {
   type PagedStoreOptions,
   type PageLimits,
 } from './paged-store.ts';
+import type { Element, ElementOrder, RankIndex } from './pages/ordering.ts';
 import { SmallStore } from './small-store.ts';
 
 /**

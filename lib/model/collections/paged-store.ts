@@ -4,14 +4,14 @@
  */
 import { assert } from '../../base/assert.ts';
 import type { ElementPage, ElementStore } from './element-store.ts';
+import { CountedTree, type PageSize } from './pages/counted-tree.ts';
 import {
   type Element,
   type ElementOrder,
   hashElementName,
   type RankIndex,
   sortPrefix,
-} from './ordering.ts';
-import { CountedTree, type PageSize } from './pages/counted-tree.ts';
+} from './pages/ordering.ts';
 import type { PageValue, TreeFormat } from './pages/page.ts';
 import { Pager } from './pages/pager.ts';
 import { emptyTree, type TreeRoot } from './pages/tree-reader.ts';

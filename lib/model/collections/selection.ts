@@ -1,7 +1,7 @@
 /** A set of elements that a command has chosen. It stays meaningful while the collection changes. */
 import { toHashableString } from '../../base/hashable.ts';
 import type { Elements } from './elements.ts';
-import type { Element, ElementOrder, RankIndex } from './ordering.ts';
+import type { Element, ElementOrder, RankIndex } from './pages/ordering.ts';
 
 /** The half-open range of ranks [from, to). It is empty if `to` <= `from`. */
 export type RankSpan = readonly [from: number, to: number];

@@ -1,6 +1,11 @@
 /** The elements of a small collection: a map in insertion order, and sorted arrays built on demand. */
 import type { ElementPage, ElementStore } from './element-store.ts';
-import { type Element, type ElementOrder, hashElementName, type RankIndex } from './ordering.ts';
+import {
+  type Element,
+  type ElementOrder,
+  hashElementName,
+  type RankIndex,
+} from './pages/ordering.ts';
 
 /** Approximate memory per element, excluding its name and value. */
 const elementBytes = 130;

@@ -39,7 +39,7 @@ import { holdsCollection, visibleSibling } from '../../model/causal/visibility.t
 import { ChunkWriter } from '../../model/collections/chunks.ts';
 import { Elements } from '../../model/collections/elements.ts';
 import { type CopyDestination, ElementsCopy } from '../../model/collections/elements-copy.ts';
-import type { Element, ElementOrder, RankIndex } from '../../model/collections/ordering.ts';
+import type { Element, ElementOrder, RankIndex } from '../../model/collections/pages/ordering.ts';
 import {
   NameSelection,
   type Selection,

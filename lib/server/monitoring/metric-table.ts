@@ -118,6 +118,9 @@ export const metricGroups: readonly MetricGroup[] = [
       },
       gauge('cache_used_bytes', 'Memory used by the record cache.'),
       gauge('collection_cache_used_bytes', 'Estimated memory used by cached collections.'),
+      gauge('collection_indexes', 'Large collections that have an index on disk.'),
+      counter('collection_index_checkpoints', 'Times that changed index pages were written.'),
+      counter('collection_indexes_damaged', 'Damaged indexes that were rebuilt.'),
       {
         name: 'cache_limit_bytes',
         type: 'gauge',

@@ -2,10 +2,14 @@
  * Node metadata rows, such as the node's identity and flush timestamps. They are not counted as
  * records.
  */
+import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { StoreChange } from './batch-row.ts';
 import { nodeMetadataKey } from './keys.ts';
 import { buildChecksummedRow, type Crc32, rowBodyEnd, rowBodyStart } from './row.ts';
-import type { Store } from './store.ts';
+
+interface RowSource {
+  get(key: Buffer): MaybePromise<Buffer | undefined>;
+}
 
 /**
  * Returns the row names for metadata that is stored twice to survive the corruption of one copy.
@@ -37,12 +41,15 @@ export function encodeMetadataRow(key: Buffer, bytes: Buffer, crc32: Crc32): Sto
 }
 
 /** Reads the node metadata stored under `name`. Throws `corrupt` if the row fails its checksum. */
-export function readNodeMetadata(store: Store, name: string): Promise<Buffer | undefined> {
+export function readNodeMetadata(store: RowSource, name: string): Promise<Buffer | undefined> {
   return readMetadataValue(store, nodeMetadataKey(name));
 }
 
 /** Like `readNodeMetadata`, but takes a full storage key. */
-export async function readMetadataValue(store: Store, key: Buffer): Promise<Buffer | undefined> {
+export async function readMetadataValue(
+  store: RowSource,
+  key: Buffer,
+): Promise<Buffer | undefined> {
   const row = await store.get(key);
   return row?.subarray(rowBodyStart, rowBodyEnd(row));
 }

@@ -120,9 +120,11 @@ describe('bootstrap with DNS names', () => {
   it('creates no second ring while the first is known only to its creator', async () => {
     setDnsAnswer(() => 'abc');
     const first = start('abc', expecting);
-    while (!first.some((node) => node.joined)) await harness.time.advance(0.05);
-    const creators = first.filter((node) => node.joined);
-    const others = first.filter((node) => !node.joined);
+    const hasFounded = ({ log }: MembershipTestNode) =>
+      log.some((line) => line.startsWith('founded a ring'));
+    while (!first.some(hasFounded)) await harness.time.advance(0.05);
+    const creators = first.filter(hasFounded);
+    const others = first.filter((node) => !hasFounded(node));
     for (const node of first) node.crash('power');
     setDnsAnswer(() => [...others.map(({ host }) => host), ...'de']);
     for (const node of others) node.start(expecting);

@@ -3,14 +3,14 @@ import fc from 'fast-check';
 import { notLoaded } from '../../../lib/base/errors.ts';
 import { Elements, unorderedLayout } from '../../../lib/model/collections/elements.ts';
 import {
-  type Element,
-  previewBytes,
-  ranksOfValue,
-} from '../../../lib/model/collections/ordering.ts';
-import {
   defaultPageLimits,
   type ElementLayout,
 } from '../../../lib/model/collections/paged-store.ts';
+import {
+  type Element,
+  previewBytes,
+  ranksOfValue,
+} from '../../../lib/model/collections/pages/ordering.ts';
 import { Page } from '../../../lib/model/collections/pages/page.ts';
 import { PageCache } from '../../../lib/model/collections/pages/page-cache.ts';
 import type { Pager } from '../../../lib/model/collections/pages/pager.ts';

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { hashElementName } from '../../../lib/model/collections/ordering.ts';
+import { hashElementName } from '../../../lib/model/collections/pages/ordering.ts';
 import { Page } from '../../../lib/model/collections/pages/page.ts';
 import { decodeInlineRow } from '../../../lib/storage/engine/inline/inline-row.ts';
 import { decodeHeader, decodeJournal } from '../../../lib/storage/replica/indexes/index-rows.ts';

@@ -182,6 +182,8 @@ describe('active expiry', () => {
   it('promptly expires a key whose TTL elapsed before its write committed', async () => {
     const harness = await ReplicaHarness.started(7);
     const sweeper = startSweeper(harness, () => true);
+    // Otherwise the write would first wait for a read.
+    await harness.run(harness.store.verified);
     harness.disk.slowness = 1000;
     const stored = harness.replica.mutate(
       recordKey,
@@ -190,6 +192,7 @@ describe('active expiry', () => {
     await harness.time.advance(300);
     await harness.run(stored);
     harness.disk.slowness = 1;
+    while (harness.disk.isSlow) await harness.time.advance(100);
     await harness.time.advance(1000);
     expect(sweeper.expiredKeys).to.equal(1);
     await harness.run(sweeper.stop());

@@ -20,7 +20,7 @@ import {
   writeU48,
   writeVarint,
 } from '../../../base/bytes.ts';
-import { previewBytes } from '../ordering.ts';
+import { previewBytes } from './ordering.ts';
 
 const version = 1;
 const branchEntryBytes = timestampBytes + 12;

@@ -1,5 +1,5 @@
 /** Searches a counted B+tree by key and by rank. counted-tree.ts adds the changes. */
-import type { Element, RankIndex } from '../ordering.ts';
+import type { Element, RankIndex } from './ordering.ts';
 import type { Page, PageValue, TreeFormat } from './page.ts';
 import type { PageReader } from './pager.ts';
 

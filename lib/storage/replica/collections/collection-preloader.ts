@@ -41,8 +41,9 @@ export class CollectionPreloader {
     this.#isLoading = true;
     try {
       for (const [id, meta] of this.#waiting) {
-        await this.#read(meta);
+        // A request during the load queues the key again, in case the load is invalidated.
         this.#waiting.delete(id);
+        await this.#read(meta);
       }
     } finally {
       this.#waiting.clear();

@@ -7,7 +7,7 @@ import { ownedCopy } from '../../../base/bytes.ts';
 import { notLoaded, StoreError } from '../../../base/errors.ts';
 import { toHashableString } from '../../../base/hashable.ts';
 import { noop } from '../../../base/maybe-promise.ts';
-import type { Element } from '../../../model/collections/ordering.ts';
+import type { Element } from '../../../model/collections/pages/ordering.ts';
 import { Page, type TreeFormat } from '../../../model/collections/pages/page.ts';
 import type { PageReader } from '../../../model/collections/pages/pager.ts';
 import { TreeReader } from '../../../model/collections/pages/tree-reader.ts';
