@@ -14,7 +14,8 @@ bundle() {
 bundle lib/main.ts lib/index.ts local-ring/main=lib/server/local-ring/main.ts \
   --format=esm --splitting --outdir=dist --outbase=lib --chunk-names='parts/[name]-[hash]'
 bundle lib/index.ts lib/program.ts lib/cli.ts \
-  --format=cjs --outdir=dist/commonjs --out-extension:.js=.cjs
+  --format=cjs --outdir=dist/commonjs --out-extension:.js=.cjs \
+  --define:import.meta.url=__filename
 bundle lib/server/launch/health-check.ts --format=esm --outfile=dist/health-check.js
 cp dist/index.d.ts dist/commonjs/index.d.cts
 chmod +x dist/main.js

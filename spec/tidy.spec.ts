@@ -19,6 +19,7 @@ const areas = ['base', 'redis', 'model', 'storage', 'cluster', 'replication', 'c
 /** The external modules that each file or folder may import. Unlisted files may import none. */
 const allowedPackages: readonly (readonly [place: string, names: readonly string[]])[] = [
   ['redis/lua/compiler/compile.ts', ['node:vm']],
+  ['commands/string/value-conditions.ts', ['@node-rs/xxhash', 'node:module']],
   ['base/hashable.ts', ['node:crypto']],
   ['redis/lua/sha1.ts', ['node:crypto']],
   ['base/runtime/system.ts', ['node:crypto', 'node:perf_hooks', 'node:timers', 'node:zlib']],

@@ -10,6 +10,22 @@ export function formatDouble(value: number): string {
   return formatGeneral(value, 17);
 }
 
+/**
+ * Formats with the fewest digits that round-trip, as Redis does since 7.2. Integers up to 2^62 are
+ * written in full.
+ */
+export function formatShortest(value: number): string {
+  if (!Number.isFinite(value)) return formatNonFinite(value);
+  if (Number.isInteger(value) && Math.abs(value) <= 2 ** 62)
+    return withSign(value, `${BigInt(Math.abs(value))}`);
+  const scientific = value.toExponential();
+  const [mantissa = '', power] = scientific.split('e');
+  const digits = mantissa.replace(/\D/g, '');
+  const zeros = Number(power) - digits.length + 1;
+  if (zeros >= 0) return zeros < 8 ? withSign(value, digits + '0'.repeat(zeros)) : scientific;
+  return zeros > -7 || Math.abs(Number(power)) < 4 ? `${value}` : scientific;
+}
+
 /** Formats with `%.17f` and strips trailing zeros. */
 export function formatDecimal(value: number): string {
   return formatFixed(value, 17).replace(trailingZeros, '');

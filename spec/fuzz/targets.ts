@@ -13,6 +13,7 @@ import { peerTargets } from './peer-targets.ts';
 import { pipelineTargets } from './pipeline-targets.ts';
 import { streamElementTargets } from './stream-targets.ts';
 import type { FuzzTarget } from './target.ts';
+import { usageTargets } from './usage-targets.ts';
 import { userTargets } from './user-targets.ts';
 import { waitTargets } from './wait-targets.ts';
 
@@ -23,6 +24,7 @@ export const targets: readonly FuzzTarget[] = [
   ...pipelineTargets,
   ...participantTargets,
   ...indexTargets,
+  ...usageTargets,
   ...streamElementTargets,
   ...userTargets,
   ...waitTargets,

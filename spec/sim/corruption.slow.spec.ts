@@ -4,6 +4,7 @@ import { expect } from 'chai';
 import { antiEntropyKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
 import { coordinatorKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
 import { pipelineKinds } from '../../lib/replication/pipeline/peer-kinds.ts';
+import { keyFamilies } from '../../lib/storage/engine/keys.ts';
 import { corruptRow, lastRowOf, restartNode, runCommands } from './corruption.ts';
 import { SimRing } from './sim-ring.ts';
 
@@ -131,6 +132,8 @@ describe('a write that one owner missed and another holds in a corrupt row', () 
     const { disk } = ring.at(owner(bad));
     const last = rowsIn(disk.rows).at(-1);
     disk.flipBit((bytes) => bytes.toString('latin1') === last);
+    // An index would still have the right answer.
+    disk.drop((bytes) => bytes[0] === keyFamilies.index);
     for (const kind of replicationKinds) ring.droppedKinds.delete(kind);
     return runCommands(ring, owner(0), lines);
   }

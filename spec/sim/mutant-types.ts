@@ -15,5 +15,7 @@ export interface Mutant {
   readonly only?: PlanKind;
   /** Number of runs within which the bug must be detected. Defaults to `mutantRuns`. */
   readonly runs?: number;
+  /** A test file that must fail, for a bug in something that the plans do not use. */
+  readonly spec?: string;
   readonly edits: readonly MutantEdit[];
 }

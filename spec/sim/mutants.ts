@@ -8,6 +8,7 @@ import { blockingMutants } from './blocking-mutants.ts';
 import { collectionMutants } from './collection-mutants.ts';
 import { counterMutants } from './counter-mutants.ts';
 import { crossGroupMutants } from './cross-group-mutants.ts';
+import { expiryMutants } from './expiry-mutants.ts';
 import { importMutants } from './import-mutants.ts';
 import { linearMutants } from './linear-mutants.ts';
 import { multiKeyMutants } from './multi-key-mutants.ts';
@@ -483,6 +484,7 @@ export const mutants: readonly Mutant[] = [
   },
   ...blockingMutants,
   ...collectionMutants,
+  ...expiryMutants,
   ...importMutants,
   ...orderedMutants,
   ...crossGroupMutants,

@@ -32,7 +32,9 @@
  * `coverage-marks.ts`.
  */
 
+import { spawnSync } from 'node:child_process';
 import { exitWithUsageError, parseOptions } from '../support/script-options.ts';
+import { applyMutant } from './apply-mutant.ts';
 import { Campaign, type CampaignSummary } from './campaign.ts';
 import { minRunsForCoverage, missingCoverageMarks } from './coverage-marks.ts';
 import { isLinear, planKinds, simulateSeed } from './kinds.ts';
@@ -135,18 +137,31 @@ async function checkMutants(): Promise<number> {
   let missed = 0;
   for (const mutant of selected) {
     const startMs = performance.now();
-    const found = await detectMutant(mutant);
+    const found = await (mutant.spec
+      ? detectByTest(mutant.name, mutant.spec)
+      : detectByPlan(mutant));
     if (found === undefined) missed += 1;
-    const verdict =
-      found === undefined
-        ? 'NOT FOUND'
-        : `found by seed ${found.seed}: ${firstLineOf(found.failures)}`;
+    const verdict = found === undefined ? 'NOT FOUND' : `found by ${found}`;
     const seconds = Math.round((performance.now() - startMs) / 1000);
     console.log(`${mutant.name.padEnd(5)} ${seconds} s, ${verdict.slice(0, 150)}`);
     console.log(`      ${mutant.why}`);
   }
   console.log(`${selected.length - missed} of ${selected.length} mutants found`);
   return missed > 0 ? 1 : 0;
+}
+
+async function detectByPlan(mutant: Mutant): Promise<string | undefined> {
+  const found = await detectMutant(mutant);
+  return found && `seed ${found.seed}: ${firstLineOf(found.failures)}`;
+}
+
+/** Returns the title of the first test that fails with the mutant. */
+async function detectByTest(name: string, spec: string): Promise<string | undefined> {
+  const { directory, remove } = await applyMutant(name);
+  const args = ['mocha', '--bail', '--reporter', 'tap', spec];
+  const { stdout } = spawnSync('npx', args, { cwd: directory, encoding: 'utf8' });
+  await remove();
+  return /^not ok \d+ (.*)/m.exec(stdout)?.[1];
 }
 
 /** Returns the first run that fails with the mutant and passes without it. */

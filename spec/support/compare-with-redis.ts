@@ -8,10 +8,16 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { captureKeyEvents } from './key-events.ts';
 import { useRing } from './ring-process.ts';
-import { describeIfInstalled, useRedis, useServer } from './server-process.ts';
+import { describeIfInstalled, type Reference, useReference, useServer } from './server-process.ts';
 import { type Protocol, transcribe } from './transcript.ts';
 
-export interface RedisComparison {
+export interface ComparedServers {
+  /** Defaults to Redis 7.0. Any other is compared with `redis-version 7.4`. */
+  readonly reference?: Reference;
+  readonly nodes?: number;
+}
+
+export interface RedisComparison extends ComparedServers {
   /**
    * Scripts in the notation of `transcript.ts`. Each starts with an empty db 0 and new connections.
    */
@@ -38,9 +44,10 @@ function sortByChannel(messages: readonly string[]): readonly string[] {
 const protocols: readonly Protocol[] = [2, 3];
 
 /** `NODES=5 npx mocha FILE` runs the comparisons against one member of a ring of that size. */
-export function useComparedServer(): () => { readonly port: number } {
-  const directives = ['--enable-debug-command', 'yes'];
-  const nodes = Number(process.env['NODES'] ?? 1);
+export function useComparedServer(compared: ComparedServers = {}): () => { readonly port: number } {
+  const { reference = 'redis-server', nodes = Number(process.env['NODES'] ?? 1) } = compared;
+  const version = reference === 'redis-server' ? '7.0' : '7.4';
+  const directives = ['--enable-debug-command', 'yes', '--redis-version', version];
   if (nodes === 1) return useServer(...directives);
   const ring = useRing({ nodes, directives });
   return () => ring().node(nodes - 1);
@@ -53,9 +60,10 @@ export function compareWithRedis(title: string, comparison: RedisComparison): vo
   const maskDifferences = (entries: readonly string[]): string[] =>
     entries.map((entry) => reasonOf(entry) ?? entry);
 
-  describeIfInstalled('redis-server', `${title} compared with redis-server`, () => {
-    const server = useComparedServer();
-    const redis = useRedis();
+  const { reference = 'redis-server' } = comparison;
+  describeIfInstalled(reference, `${title} compared with ${reference}`, () => {
+    const server = useComparedServer(comparison);
+    const redis = useReference(reference);
     beforeEach(async () => {
       for (const port of [redis().port, server().port]) await transcribe(port, 2, 'FLUSHALL');
     });

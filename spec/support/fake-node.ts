@@ -275,7 +275,7 @@ export class FakeNode {
         heartbeat: () => {},
         announceWork: noop,
         refusal: () => this.refusal,
-        diskFullError: () => undefined,
+        noRoomError: () => undefined,
         outage: () => this.outage,
         stalledSince: () => false,
       },
@@ -292,10 +292,20 @@ export class FakeNode {
         traffic: this.traffic,
         pubsub: this.pubsub,
       },
+      memory: {
+        isActive: false,
+        isTight: false,
+        whenRoom: () => undefined,
+        trackWrite: () => {},
+        record: () => {},
+        flushAccesses: () => {},
+        usageOf: () => ({ idleMs: 0, frequency: 5 }),
+      },
       disk: {
         files,
         saves: new SaveManager(files, system),
         transfers: new ValueTransfers(system),
+        sync: async () => true,
         libraryNames: { atStart: [], save: noop },
       },
       metrics: {
@@ -303,6 +313,9 @@ export class FakeNode {
         persistence: () => [['loading', 0]],
         dynamo: () => [['node_id', selfId]],
         damagedRecords: () => 0,
+        expiredFields: () => 0,
+        evictedKeys: () => 0,
+        dataBytes: () => 0,
         expiredKeys: () => 5,
         resetStatistics: () => {
           this.resets += 1;

@@ -226,16 +226,37 @@ async function launch(
   return { child, port: Number(port) };
 }
 
-/** A redis-server 7 process with persistence disabled. */
+/** All but the system's Redis 7.0 are installed by `scripts/install-references.sh`. */
+const references = {
+  'redis-server': 'redis-server',
+  'redis-7.4': join(root, '.references/redis-7.4/bin/redis-server'),
+  'redis-8': join(root, '.references/redis-8/bin/redis-server'),
+  'valkey-9': join(root, '.references/valkey-9/bin/valkey-server'),
+  'redis-py': join(root, '.references/redis-py/bin/python'),
+};
+export type Reference = keyof typeof references;
+
+export function referenceProgram(reference: Reference): string {
+  return references[reference];
+}
+
+/** A Redis or Valkey process with persistence disabled. */
 export class RealRedis {
   readonly port: number;
   readonly child: Child;
   readonly #dir: string;
 
-  static async start(...args: readonly string[]): Promise<RealRedis> {
+  static start(...args: readonly string[]): Promise<RealRedis> {
+    return RealRedis.startReference('redis-server', ...args);
+  }
+
+  static async startReference(
+    reference: Reference,
+    ...args: readonly string[]
+  ): Promise<RealRedis> {
     const dir = createTempDirectory();
     const port = await reservePorts(1);
-    const child = new Child('redis-server', [
+    const child = new Child(referenceProgram(reference), [
       ...['--port', String(port), '--bind', '127.0.0.1', '--dir', dir],
       ...['--save', '', '--appendonly', 'no', '--enable-debug-command', 'yes', ...args],
     ]);
@@ -287,9 +308,15 @@ export function useRedis(...args: readonly string[]): () => RealRedis {
   return useProcess(() => RealRedis.start(...args));
 }
 
+export function useReference(reference: Reference, ...args: readonly string[]): () => RealRedis {
+  return useProcess(() => RealRedis.startReference(reference, ...args));
+}
+
 const probes: { readonly [tool: string]: readonly [string, ...string[]] } = {
   'redis-cli': ['redis-cli', '--version'],
-  'redis-server': ['redis-server', '--version'],
+  ...Object.fromEntries(
+    Object.entries(references).map(([name, path]) => [name, [path, '--version']]),
+  ),
   'redis-benchmark': ['redis-benchmark', '--version'],
   'python3-redis': ['/usr/bin/python3', '-c', 'import redis'],
   ip: ['ip', '-V'],

@@ -66,7 +66,7 @@ describe('an ACL file', () => {
   }
 
   it('keeps rules for newer commands, and still rejects typos', async () => {
-    const newer = '-hexpire +client|capa -@array +@json -ft.search';
+    const newer = '-xnack +client|capa -@array +@json -ft.search';
     await load(`user u on nopass sanitize-payload ~* resetchannels alldbs -@all +get ${newer}`);
     expect(readFileSync(path, 'utf8')).to.include(`-@all +get ${newer}\n`);
     await check(
@@ -177,7 +177,7 @@ describe('ACL rules in a ring', () => {
     for (const { port } of ring().nodes) {
       await check(
         port,
-        ['ACL SETUSER u on nopass (~à db=1 +@all -hexpire)', 'OK'],
+        ['ACL SETUSER u on nopass (~à db=1 +@all -xnack)', 'OK'],
         ['AUTH u x', 'OK'],
         ['SELECT 1', 'OK'],
         ["EVAL return(redis.call('set',KEYS[1],1)) 1 à", 'OK'],

@@ -110,7 +110,10 @@ describe('an embedded node', () => {
     const other = await startNode();
     for (const [directives, line] of [
       [{ prot: 1 }, /^unknown directive 'prot'$/],
-      [{ prot: 1, maxmemory: '2gb' }, /'prot'\n.*'maxmemory 2gb' is not supported/],
+      [
+        { prot: 1, 'maxmemory-clients': '2gb' },
+        /'prot'\n.*'maxmemory-clients 2gb' is not supported/,
+      ],
       [{ port: 'many' }, /^bad value for 'port'/],
       ['redis.conf', /^start\(\) takes an object/],
       [{ port: null }, /^bad value for 'port': must be a string, a number/],

@@ -216,7 +216,6 @@ const scenarios = {
     HSCAN h 0 COUNT -1
     HSCAN h 0 COUNT x
     HSCAN h 0 FOO
-    HSCAN h 0 NOVALUES
     HSCAN h x
     HSCAN h ""
     HSCAN h 18446744073709551616`,

@@ -72,7 +72,7 @@ function itLoadsFixtures(
         const all = readFileSync(join(fixtures, server, 'keys.txt'), 'utf8')
           .trimEnd()
           .split('\n');
-        const supported = all.filter((line) => !line.includes('"unsupported:'));
+        const supported = all.filter((line) => !/"unsupported:(array|vectors)/.test(line));
         const option = supported.length < all.length ? 'SKIPUNSUPPORTED' : '';
         expect(await ask(`DYN.LOAD ${option}`)).to.equal(supported.length);
         expect(await snapshotKeyspace(node().port)).to.deep.equal(supported);
@@ -97,7 +97,6 @@ describe('DYN.LOAD', () => {
     cpSync(join(fixtures, 'redis-8.8', 'dump'), server().dir, { recursive: true });
     expect(await ask('DYN.LOAD'))
       .to.include('"unsupported:array" in database 0 (array)')
-      .and.include('"unsupported:hash" in database 0 (hash with field expiry)')
       .and.include('"unsupported:vectors" in database 0 (module type vectorset)');
     expect(await ask('DBSIZE')).to.equal(0);
     await ask('DYN.LOAD SKIPUNSUPPORTED');

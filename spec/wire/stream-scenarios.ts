@@ -329,7 +329,6 @@ export const consumerGroupScenarios: { readonly [title: string]: string } = {
     XREAD NOACK STREAMS a 0
     XREAD STREAMS a >
     XREAD STREAMS a -
-    XREAD STREAMS a +
     XREAD STREAMS a x
     SET s v
     XREAD STREAMS a s 0 0

@@ -6,9 +6,14 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { useComparedServer } from '../support/compare-with-redis.ts';
-import { describeIfInstalled, useRedis } from '../support/server-process.ts';
+import { describeIfInstalled, useReference } from '../support/server-process.ts';
 import { type Protocol, transcribe } from '../support/transcript.ts';
-import { createKeysScript, randomCommandsFromSyntax, readAllKeysScript } from './syntax-fuzzer.ts';
+import {
+  createKeysScript,
+  randomCommandsFromSyntax,
+  randomNewerCommands,
+  readAllKeysScript,
+} from './syntax-fuzzer.ts';
 
 /**
  * Request prefixes: each command is sent directly, or called from a script using RESP2 or RESP3.
@@ -29,19 +34,21 @@ function isKnownDifference(theirs: string, ours: string): boolean {
   return readsArgumentsFirst.test(ours) && keyStateReply.test(theirs) && / -> -ERR /.test(ours);
 }
 
-describeIfInstalled('redis-server', 'Requests generated from the command syntax', () => {
-  const server = useComparedServer();
-  const redis = useRedis();
+const comparisons = [
+  { reference: 'redis-server', commands: randomCommandsFromSyntax },
+  { reference: 'redis-8', commands: randomNewerCommands },
+] as const;
 
-  it('produce the same replies and final data as on redis-server', async () => {
-    const protocol = fc.constantFrom<Protocol>(2, 3);
-    const caller = fc.constantFrom(...callers);
-    await fc.assert(
-      fc.asyncProperty(
-        randomCommandsFromSyntax,
-        protocol,
-        caller,
-        async (lines, version, called) => {
+for (const { reference, commands } of comparisons)
+  describeIfInstalled(reference, 'Requests generated from the command syntax', () => {
+    const server = useComparedServer({ reference });
+    const redis = useReference(reference);
+
+    it(`produce the same replies and final data as on ${reference}`, async () => {
+      const protocol = fc.constantFrom<Protocol>(2, 3);
+      const caller = fc.constantFrom(...callers);
+      await fc.assert(
+        fc.asyncProperty(commands, protocol, caller, async (lines, version, called) => {
           const requests = lines.map((line) => line.replace(/^@?/, (mark) => mark + called));
           const script = ['FLUSHALL', createKeysScript, ...requests, readAllKeysScript].join('\n');
           const theirs = await transcribe(redis().port, version, script);
@@ -51,9 +58,8 @@ describeIfInstalled('redis-server', 'Requests generated from the command syntax'
             return isKnownDifference(other, entry) ? other : entry;
           });
           expect(normalized).to.deep.equal(theirs);
-        },
-      ),
-      { numRuns: 60 },
-    );
+        }),
+        { numRuns: 60 },
+      );
+    });
   });
-});

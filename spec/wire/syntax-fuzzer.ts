@@ -54,6 +54,8 @@ const placeholders: readonly (readonly [name: RegExp, values: fc.Arbitrary<strin
   [/^(seconds|milliseconds)$/, fc.constantFrom('100000000', '200000000', '0', '-1', 'x')],
   [/^unix-time/, fc.constantFrom('33177117420', '1', '0', '-1', 'x', '9223372036854775807')],
   [/^(db|destination-db)$/, fc.constantFrom('0', '1', '-1', '99', 'x')],
+  [/^digest$/, fc.constantFrom('f7042be43fb80714')],
+  [/^field$/, fc.constantFrom('a', 'b', 'c', '""')],
   [/^group$/, fc.constantFrom('g', 'g', 'none')],
   [/^consumer$/, fc.constantFrom('c', 'd')],
   [/^longitude$/, fc.constantFrom('13.5', '0', '180', '181', 'x')],
@@ -89,7 +91,7 @@ function wordsOf(argument: SyntaxArgument, form: Form): Words {
   if (type === 'oneof') return withToken(token, fc.oneof(...parts.map((it) => wordsOf(it, form))));
   if (type === 'block') return withToken(token, sequence(parts, form));
   if (type === 'pure-token') return word(token ?? name).map((found) => [found]);
-  if (name === 'numkeys')
+  if (/^num(keys|fields|ids)$/.test(name))
     return fc.constantFrom([`${form.repeats}`], [`${form.repeats}`], ['0'], ['x']);
   const [, values = text] = placeholders.find(([pattern]) => pattern.test(name)) ?? [];
   return withToken(
@@ -142,38 +144,59 @@ const extraCommands = 'exists type touch del unlink persist rename renamenx copy
  * Commands with random or time-dependent replies, plus SETBIT and SETRANGE, which could create huge
  * strings.
  */
-const excluded = /^(.*rand.*|spop|xinfo|xpending|xautoclaim|xclaim|.*scan|lcs|setbit|setrange)$/;
+const excluded =
+  /^(.*rand.*|spop|xinfo|xpending|xautoclaim|xclaim|.*scan|lcs|setbit|setrange|hp?ttl|hp?expiretime|delifeq)$/;
 /** Commands whose reply order is unspecified. */
 const unordered = /^(smembers|sunion|sinter|sdiff|hgetall|hkeys|hvals)$/;
 
 const rows = commandTable
   .filter(({ group, name }) => groups.includes(group) || extraCommands.includes(name))
   .filter(({ name, flags }) => !excluded.test(name) && !flags.includes('blocking'))
-  .flatMap(({ name, group, syntax, subcommands = [] }) =>
+  .flatMap(({ name, group, syntax, since, subcommands = [] }) =>
     subcommands.length === 0
-      ? [{ name, group, syntax }]
-      : subcommands.map((row) => ({ name: `${name} ${row.name}`, group, syntax: row.syntax })),
+      ? [{ name, group, syntax, since }]
+      : subcommands.map((row) => ({
+          name: `${name} ${row.name}`,
+          group,
+          syntax: row.syntax,
+          since,
+        })),
   )
   .filter(({ name }) => !name.endsWith(' help'));
 
-const request = fc
-  .tuple(fc.constantFrom(...rows), fc.constantFrom(1, 1, 2, 3))
-  .chain(([{ name, group, syntax }, repeats]) => {
-    const own = fc.constantFrom(...(keysOfType[group] ?? 'snhluvzgt'));
-    const key = fc.oneof({ arbitrary: own, weight: 3 }, anyKey);
-    const words = maybeMalformed(sequence(parseSyntax(syntax), { repeats, key }));
-    const start = `${unordered.test(name) ? '@' : ''}${name.toUpperCase()}`;
-    return words.map((found) => [start, ...found].join(' '));
-  })
-  // Auto-generated stream IDs depend on the clock, so they differ between servers.
-  .filter((line) => !/^XADD.* \*( |$)/.test(line));
+/** Options that Redis 7.0 lacks. */
+const newerOptions =
+  / \| (IF\w+ \w+|DIFF1?|ANDOR|ONE)\b| \[(WITHSCORE|KEEPREF \| DELREF \| ACKED)\]/g;
+const olderRows = rows
+  .filter(({ since }) => since < '7.2')
+  .map((row) => ({ ...row, syntax: row.syntax.replace(newerOptions, '') }));
+const newerRows = rows.filter(
+  ({ since, syntax }) => since >= '7.2' || syntax.search(newerOptions) >= 0,
+);
 
-/** Random command sequences to run after `createKeysScript`. */
-export const randomCommandsFromSyntax: fc.Arbitrary<string[]> = fc.array(request, {
-  minLength: 10,
-  maxLength: 40,
-  size: 'max',
-});
+function randomCommands(chosen: typeof rows): fc.Arbitrary<string[]> {
+  const request = fc
+    .tuple(fc.constantFrom(...chosen), fc.constantFrom(1, 1, 2, 3))
+    .chain(([{ name, group, syntax }, repeats]) => {
+      const own = fc.constantFrom(...(keysOfType[group] ?? 'snhluvzgt'));
+      const key = fc.oneof({ arbitrary: own, weight: 3 }, anyKey);
+      const words = maybeMalformed(sequence(parseSyntax(syntax), { repeats, key }));
+      const start = `${unordered.test(name) ? '@' : ''}${name.toUpperCase()}`;
+      return words.map((found) => [start, ...found].join(' '));
+    })
+    // Auto-generated stream IDs depend on the clock, so they differ between servers.
+    .filter((line) => !/^XADD.* \*( |$)/.test(line));
+  return fc.array(request, { minLength: 10, maxLength: 40, size: 'max' });
+}
+
+/** Random sequences of Redis 7.0 commands, to run after `createKeysScript`. */
+export const randomCommandsFromSyntax: fc.Arbitrary<string[]> = randomCommands(olderRows).map(
+  (lines) =>
+    // Redis 7.0 rejects the arity of these requests, and later versions their syntax.
+    lines.filter((line) => !/^Z(REV)?RANK( \S+){3}/.test(line)),
+);
+/** Likewise, for the commands and options that were added later. */
+export const randomNewerCommands: fc.Arbitrary<string[]> = randomCommands(newerRows);
 
 /** A script that reads every key, for comparing the final state. */
 export const readAllKeysScript = [...'snhluvzgtpxy']

@@ -257,7 +257,7 @@ const scenarios: { readonly [title: string]: string } = {
     ACL CAT
     ACL CAT foo
     ACL CAT a b
-    @ACL CAT string
+    @ACL CAT bitmap
     @ACL CAT transaction
     ACL GENPASS 0
     ACL GENPASS x

@@ -6,7 +6,7 @@ import { commandTable } from '../../lib/commands/dispatch/table.ts';
 import { splitInline } from '../../lib/redis/resp/inline.ts';
 import { useComparedServer } from '../support/compare-with-redis.ts';
 import { useRing } from '../support/ring-process.ts';
-import { describeIfInstalled, useRedis } from '../support/server-process.ts';
+import { describeIfInstalled, useRedis, useReference } from '../support/server-process.ts';
 
 const future = 4_000_000_000;
 const generic = `RENAME $k $k | RENAMENX $k $k | RENAME $none $k | COPY $k $k | COPY $k $new
@@ -123,6 +123,13 @@ async function isAborted(
   return (await watcher.multi().exists(`${tag}k`).exec()) === null;
 }
 
+/** Commands that Redis 7.0 lacks. Each case runs on a hash, a string and a stream. */
+const newerCases = `HEXPIRE $k 99 FIELDS 1 a | HPEXPIRE $k 99999 NX FIELDS 1 a | HEXPIREAT $k 1 FIELDS 1 x
+  HPEXPIREAT $k 1 FIELDS 1 b | HPERSIST $k FIELDS 1 a | HPERSIST $k FIELDS 1 b | HGETDEL $k FIELDS 1 x
+  HGETEX $k FIELDS 1 a | HGETEX $k PERSIST FIELDS 1 b | HSETEX $k FNX FIELDS 1 a 1 | HSETEX $k FIELDS 1 b 1
+  MSETEX 1 $k 1 NX | MSETEX 1 $k 1 XX | DELEX $k IFEQ 1 | DELEX $k IFNE 1 | SET $k 1 IFNE 1
+  XDELEX $k IDS 1 1 | XDELEX $k ACKED IDS 1 1 | XACKDEL $k g IDS 1 1`;
+
 /** Runs the cases and returns those that abort. Watcher and writer rotate through the servers. */
 async function findAborting(
   servers: readonly { readonly port: number }[],
@@ -148,11 +155,13 @@ describeIfInstalled('redis-server', 'WATCH compared with redis-server', () => {
   const targets = { 'one node': () => [server()], 'a ring': () => ring().nodes };
 
   it('has a case for every write command', () => {
-    const words = new Set(Object.values(cases).join(' ').toLowerCase().split(/\s/));
+    const words = new Set(
+      [...Object.values(cases), newerCases].join(' ').toLowerCase().split(/\s/),
+    );
     const missing = commandTable
       .filter(({ name, flags }) => flags.includes('write') && !words.has(name))
       .map(({ name }) => name);
-    expect(missing.filter((name) => !/^dyn\.|-asking$/.test(name))).to.deep.equal([]);
+    expect(missing.filter((name) => !/^dyn\.|-asking$|^delifeq$/.test(name))).to.deep.equal([]);
   });
 
   it('leaves a watched list unchanged after an LTRIM that removes nothing', async () => {
@@ -177,5 +186,22 @@ describeIfInstalled('redis-server', 'WATCH compared with redis-server', () => {
         expect(await findAborting(servers(), setup, text)).to.deep.equal(expected);
       });
     }
+  }
+});
+
+describeIfInstalled('redis-8', 'WATCH compared with Redis 8', () => {
+  const redis = useReference('redis-8');
+  const server = useComparedServer({ reference: 'redis-8' });
+
+  for (const setup of [
+    `HSET $k a 1 b 1; HEXPIREAT $k ${future} FIELDS 1 a`,
+    'SET $k 1',
+    'XADD $k 1 f v; XGROUP CREATE $k g 0',
+  ]) {
+    it(`aborts for the same writes after ${setup}`, async () => {
+      const expected = await findAborting([redis()], setup, newerCases);
+      expect(expected).not.to.deep.equal([]);
+      expect(await findAborting([server()], setup, newerCases)).to.deep.equal(expected);
+    });
   }
 });

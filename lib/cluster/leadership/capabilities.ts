@@ -61,6 +61,8 @@ const capabilityNames = [
   'ordered-commit',
   'cross-group',
   'piecewise-values',
+  // Field expiry, eviction and the commands added since Redis 7.0.
+  'redis-8',
 ] as const;
 export type Capability = (typeof capabilityNames)[number];
 

@@ -15,6 +15,7 @@ import type { UserUpdate } from '../core/deps.ts';
 import { helpSubcommand } from '../core/help.ts';
 import { argument, isKeyword, parseClampedInteger } from '../protocol/arguments.ts';
 import { wrongArgumentCount, wrongSubcommand } from '../protocol/errors.ts';
+import { isRedis74 } from '../protocol/redis-version.ts';
 import { type AclFile, defaultUserName, type User } from '../session/users.ts';
 import { disconnectForbiddenSubscribers, disconnectUser } from './disconnection.ts';
 import { checkCommandPermissions } from './permissions.ts';
@@ -196,6 +197,7 @@ function log({ deps }: CommandContext, args: readonly Buffer[]): Reply {
   }
   const count = option === undefined ? defaultLogEntries : Math.max(0, parseClampedInteger(option));
   const nowMs = system.clock.monotonicMs();
+  const toUnixMs = (atMs: number): number => Math.round(system.clock.wallMs() - nowMs + atMs);
   return users.log.entries.slice(0, count).map(
     (entry) =>
       new MapReply([
@@ -206,6 +208,13 @@ function log({ deps }: CommandContext, args: readonly Buffer[]): Reply {
         ['username', latin1(entry.user)],
         ['age-seconds', new DoubleReply(Math.round(nowMs - entry.atMs) / 1000)],
         ['client-info', entry.client],
+        ...(isRedis74(deps)
+          ? ([
+              ['entry-id', entry.id],
+              ['timestamp-created', toUnixMs(entry.createdAtMs)],
+              ['timestamp-last-updated', toUnixMs(entry.atMs)],
+            ] as const)
+          : []),
       ]),
   );
 }

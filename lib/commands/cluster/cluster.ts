@@ -168,6 +168,13 @@ const views: readonly Command[] = [
   },
   {
     ...view,
+    name: 'myshardid',
+    since: '7.2.0',
+    summary: 'Return the id of the shard, which consists of this node alone',
+    handler: myId,
+  },
+  {
+    ...view,
     name: 'keyslot',
     arity: 3,
     since: '3.0.0',

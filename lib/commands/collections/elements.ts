@@ -5,7 +5,7 @@
  */
 
 import { fromMapKey, mapKey, ownedCopy } from '../../base/bytes.ts';
-import { RedisError } from '../../base/errors.ts';
+import { RedisError, syntaxError } from '../../base/errors.ts';
 import { matchesScanPattern } from '../../base/glob.ts';
 import type { Element } from '../../model/collections/pages/ordering.ts';
 import { Bulk, type Reply } from '../../redis/resp/reply.ts';
@@ -23,6 +23,7 @@ import {
   parseClampedInteger,
   parseScanCursor,
 } from '../protocol/arguments.ts';
+import { isRedis74 } from '../protocol/redis-version.ts';
 import {
   atomicHandler,
   atomicOnlyHandler,
@@ -339,48 +340,55 @@ export function namesToBulks(elements: readonly Element[]): readonly Bulk[] {
 }
 
 const defaultScanCount = 10;
+const noValuesError = 'ERR NOVALUES option can only be used in HSCAN';
+
+interface ScanTarget {
+  readonly source: Pick<KeyElements, 'page'>;
+  /** All elements, if the collection is small enough that Redis would return it in one page. */
+  readonly singlePage: Iterable<Element> | undefined;
+  toReplies(element: Element): readonly Reply[];
+}
 
 /**
  * Creates the handler for HSCAN, SSCAN or ZSCAN. Elements are returned in the order of their name
  * hashes and the cursor is a hash, so an element that exists throughout the scan is returned
- * despite concurrent changes. `singlePage` returns all elements if the collection is small enough
- * that Redis would return it in one page.
+ * despite concurrent changes.
  */
 export function collectionScanHandler(
   kind: ElementKind,
-  singlePage: (elements: KeyElements) => Iterable<Element> | undefined,
-  toReplies: (element: Element) => readonly Reply[],
+  targetOf: (elements: KeyElements, call: CommandContext) => ScanTarget,
 ): Handler {
   return withArgumentCheck(
     (args) => parseScanCursor(argument(args, 2)),
-    collectionReader(kind, (elements, _, args) =>
-      scanElements(elements, args, singlePage, toReplies),
+    collectionReader(kind, (elements, call, args) =>
+      elements.size === 0 ? ['0', []] : scanElements(call, args, kind, targetOf(elements, call)),
     ),
   );
 }
 
 function scanElements(
-  elements: KeyElements,
+  call: CommandContext,
   args: readonly Buffer[],
-  singlePage: (elements: KeyElements) => Iterable<Element> | undefined,
-  toReplies: (element: Element) => readonly Reply[],
+  kind: ElementKind,
+  { source, singlePage, toReplies }: ScanTarget,
 ): Reply {
-  if (elements.size === 0) return ['0', []];
   const options = new OptionReader(args, 3);
   let pattern: Buffer | undefined;
   let count = defaultScanCount;
+  let hasValues = true;
   while (!options.done) {
     if (options.take('match')) pattern = options.value();
     else if (options.take('count')) count = parseClampedInteger(options.value());
-    else options.reject();
+    else if (!options.take('novalues')) options.reject();
+    else if (kind === 'hash') hasValues = false;
+    else options.reject(isRedis74(call.deps) ? noValuesError : syntaxError);
     if (count < 1) options.reject();
   }
-  const all = singlePage(elements);
   const from = Number(parseScanCursor(argument(args, 2)));
   const { next, page } =
-    all === undefined ? elements.page(from, count) : { next: 0, page: [...all] };
+    singlePage === undefined ? source.page(from, count) : { next: 0, page: [...singlePage] };
   const matching = page.filter(
     ({ name }) => pattern === undefined || matchesScanPattern(pattern, fromMapKey(name)),
   );
-  return [String(next), matching.flatMap(toReplies)];
+  return [String(next), hasValues ? matching.flatMap(toReplies) : namesToBulks(matching)];
 }

@@ -35,6 +35,13 @@ export interface RangeReply {
   readonly range: SnapshotRange;
   readonly shape: Shape;
   toReply(element: Element): Reply;
+  readonly view?: RangeView | undefined;
+}
+
+/** Shows only `size` of the elements in a range. `visible` must not depend on later changes. */
+interface RangeView {
+  readonly size: number;
+  visible(element: Element): Element | undefined;
 }
 
 /** Creates the handler of a command that reads its first key and may call `handleIfLong`. */
@@ -67,17 +74,21 @@ export function handleIfLong(
   call: CommandContext,
   key: Buffer,
   elements: KeyElements,
-  { range, shape, toReply }: RangeReply,
+  { range, shape, toReply, view }: RangeReply,
 ): Reply | undefined {
   const count = range.to - range.from;
   if (!call.session.takesHandle || estimatedBytes(elements, count) <= maxBuiltBytes)
     return undefined;
   if (!canTakeSnapshot(call, elements)) return undefined;
   return currentTransaction(call).memoize('handle', () => {
-    const encode = (piece: readonly Element[]): Buffer => encodeReply(piece.map(toReply));
+    const encode = (piece: readonly Element[]): Buffer => {
+      const shown = view ? piece.flatMap((element) => view.visible(element) ?? []) : piece;
+      return encodeReply(shown.map(toReply));
+    };
     const transfer = new SnapshotTransfer(elements, range, encode);
     const id = call.deps.disk.transfers.add(databaseKeyId(call.session.db, key), transfer);
-    return new SimpleString(`${shape} ${count} ${formatTransferCursor({ id, position: 0 })}`);
+    const cursor = formatTransferCursor({ id, position: 0 });
+    return new SimpleString(`${shape} ${view?.size ?? count} ${cursor}`);
   });
 }
 
@@ -88,9 +99,10 @@ export function handleIfLarge(
   elements: KeyElements,
   shape: Shape,
   toReply: RangeReply['toReply'],
+  view?: RangeView,
 ): Reply | undefined {
   const range = { from: 0, to: elements.size };
-  return handleIfLong(call, key, elements, { range, shape, toReply });
+  return handleIfLong(call, key, elements, { range, shape, toReply, view });
 }
 
 async function* fetchParts(

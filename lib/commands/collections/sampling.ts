@@ -42,7 +42,7 @@ export function checkSampleArgs(args: readonly Buffer[], word?: string): void {
 interface SampleRequest {
   readonly call: CommandContext;
   readonly args: readonly Buffer[];
-  readonly elements: KeyElements;
+  readonly elements: Pick<KeyElements, 'size' | 'get' | 'sample' | typeof Symbol.iterator>;
 }
 
 /**

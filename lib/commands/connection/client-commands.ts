@@ -165,7 +165,7 @@ const subcommands: readonly Command[] = [
     summary: 'Kill the connection of a client',
     syntax:
       '<ip:port | [ID client-id] [TYPE <NORMAL | MASTER | REPLICA | PUBSUB>] [USER username] ' +
-      '[ADDR ip:port] [LADDR ip:port] [SKIPME yes/no]>',
+      '[ADDR ip:port] [LADDR ip:port] [SKIPME yes/no] [MAXAGE seconds]>',
     allowedFromPeers: true,
     handler: clientKill,
   },

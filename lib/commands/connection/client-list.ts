@@ -72,6 +72,11 @@ const killFilters: { readonly [option: string]: (value: Buffer, ports: CommandDe
     const address = value.toString();
     return ({ session }) => session.localAddress === address;
   },
+  maxage: (value, { system: { clock } }) => {
+    const seconds = parseClampedInteger(value, 'ERR maxage is not an integer or out of range');
+    if (seconds <= 0) throw new RedisError('ERR maxage should be greater than 0');
+    return ({ session }) => clock.monotonicMs() - session.createdAtMs >= seconds * 1000;
+  },
   user: (value, { connections: { users } }) => {
     const user = users.find(value.toString('latin1'));
     if (user === undefined) throw new RedisError(`ERR No such user '${value}'`);

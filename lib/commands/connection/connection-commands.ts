@@ -22,7 +22,7 @@ import {
   parseIntegerInRange,
 } from '../protocol/arguments.ts';
 import { notAllowedInClusterError, wrongArgumentCount } from '../protocol/errors.ts';
-import { redisVersion } from '../protocol/redis-version.ts';
+import { redisVersionOf } from '../protocol/redis-version.ts';
 import { unsubscribeFromAll } from '../pubsub/subscription-state.ts';
 import { isOnReplicaPort } from '../sentinel/replica-role.ts';
 import { isResp2Subscriber } from '../session/session.ts';
@@ -103,7 +103,7 @@ function hello(call: CommandContext, args: readonly Buffer[]): Reply {
   if (protocol !== undefined) session.protocol = protocol;
   return new MapReply([
     ['server', 'redis'],
-    ['version', redisVersion],
+    ['version', redisVersionOf(deps).text],
     ['proto', session.protocol],
     ['id', session.id],
     ['mode', deps.server.mode ?? (isClusterEnabled(deps) ? 'cluster' : 'standalone')],

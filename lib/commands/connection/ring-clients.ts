@@ -27,20 +27,27 @@ export function runOnAllMembers(
     const { deps, batched } = call;
     const localReply = handler(call, args);
     if (batched || !deps.cluster.isMultiNode || isClusterEnabled(deps)) return localReply;
-    const commands = [[Buffer.from('client'), ...args.slice(1)]];
-    const body = encodeBatch({
-      db: 0,
-      r: undefined,
-      w: undefined,
-      watched: [],
-      commands,
-      isCounted: true,
-    });
-    const { members, selfId } = deps.cluster.ring();
-    const others = members.filter(({ id, state }) => id !== selfId && state !== 'down');
-    const peerReplies = others.map(({ id }) => queryPeer(deps, id, body));
-    return Promise.all(peerReplies).then((replies) => combine([localReply, ...replies.flat()]));
+    const asked = queryOtherMembers(deps, [Buffer.from('client'), ...args.slice(1)]);
+    return asked.then((replies) => combine([localReply, ...replies.flat()]));
   };
+}
+
+/** Runs a command on the other members that are not down. See `queryPeer` for each result. */
+export function queryOtherMembers(
+  deps: CommandDeps,
+  command: readonly Buffer[],
+): Promise<readonly (readonly Reply[])[]> {
+  const quorums = { r: undefined, w: undefined };
+  const body = encodeBatch({
+    db: 0,
+    ...quorums,
+    watched: [],
+    commands: [command],
+    isCounted: true,
+  });
+  const { members, selfId } = deps.cluster.ring();
+  const others = members.filter(({ id, state }) => id !== selfId && state !== 'down');
+  return Promise.all(others.map(({ id }) => queryPeer(deps, id, body)));
 }
 
 /**

@@ -3,12 +3,13 @@
  * clients parse it with a single regular expression. Fields that this server does not measure are
  * 0.
  */
+import { isRedis74 } from '../protocol/redis-version.ts';
 import type { Client } from '../session/clients.ts';
 import { isSubscribed } from '../session/session.ts';
 import { defaultUserName } from '../session/users.ts';
 import type { CommandDeps, ConnectionsDeps } from './deps.ts';
 
-type ClientLineDeps = Pick<CommandDeps, 'connections' | 'system'>;
+type ClientLineDeps = Pick<CommandDeps, 'connections' | 'system' | 'settings'>;
 
 export function formatClientInfo(ports: ClientLineDeps, client: Client): string {
   const { session } = client;
@@ -29,6 +30,7 @@ export function formatClientInfo(ports: ClientLineDeps, client: Client): string 
     ['psub', session.subscriptions?.count('pattern') ?? 0],
     ['ssub', session.subscriptions?.count('shard') ?? 0],
     ['multi', session.queue?.length ?? -1],
+    ...(isRedis74(ports) ? [['watch', session.watched?.size ?? 0] as const] : []),
     ['qbuf', usage.queryBytes],
     ['qbuf-free', 0],
     ['argv-mem', 0],

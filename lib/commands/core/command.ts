@@ -7,6 +7,7 @@
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { mapResult } from '../../base/maybe-promise.ts';
 import { expiryTimeMs, toWallMs } from '../../base/runtime/expiry-time.ts';
+import type { Capability } from '../../cluster/leadership/capabilities.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import { ErrorReply } from '../../redis/resp/reply.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
@@ -178,7 +179,8 @@ export class CommandEntry implements CommandMetadata {
     this.notInScripts = row.flags.includes('noscript');
     this.sloppy = row.sloppy;
     this.#path = row.path ?? (this.#isReadOnly ? 'read' : 'change');
-    this.#handler = row.handler ?? (() => new ErrorReply(wrongArgumentCount(fullName)));
+    const { requires, handler = () => new ErrorReply(wrongArgumentCount(fullName)) } = row;
+    this.#handler = requires === undefined ? handler : requiring(requires, fullName, handler);
     this.#statistics = statistics;
   }
 
@@ -201,7 +203,7 @@ export class CommandEntry implements CommandMetadata {
     const { keys, keyCountAt, keysAfter, targetsAfter } = this.row;
     if (keysAfter !== undefined) return keysAfterKeyword(args, keysAfter);
     if (keyCountAt !== undefined) {
-      const counted = keysAfterNumkeys(args, keyCountAt);
+      const counted = keysAfterNumkeys(args, keyCountAt, this.row.countedKeyStep);
       return keys === undefined ? counted : [...args.slice(keys.first, keys.last + 1), ...counted];
     }
     if (keys === undefined) return [];
@@ -303,6 +305,13 @@ export class CommandEntry implements CommandMetadata {
   };
 
   readonly #onError = (error: unknown): Reply => this.#onReply(toErrorReply(error));
+}
+
+function requiring(capability: Capability, name: string, handler: Handler): Handler {
+  return (call, args) => {
+    call.deps.cluster.members.requireAll(capability, name.toUpperCase());
+    return handler(call, args);
+  };
 }
 
 function invokeHandler(

@@ -20,6 +20,7 @@ import type { TransferPlan } from '../../model/ring/layout-changes.ts';
 import type { SlotMap } from '../../model/ring/slot-map.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
+import type { MemoryLimit } from '../../replication/eviction/memory-limit.ts';
 import type { KeyWaits } from '../../replication/transactions/key-waits.ts';
 import type { ScriptExchange } from '../../replication/transactions/script-exchange.ts';
 import type { TransactionManager } from '../../replication/transactions/transaction.ts';
@@ -159,8 +160,8 @@ export interface HealthDeps {
    * can serve them.
    */
   refusal(): Refusal | undefined;
-  /** The error for a write that is refused for lack of disk space. */
-  readonly diskFullError: FullDisks['refusal'];
+  /** The error for a write that is refused for lack of disk space, or because of `maxmemory`. */
+  readonly noRoomError: FullDisks['refusal'];
   /**
    * Call this on each iteration of a long loop, so that other members keep receiving heartbeats
    * from this node.
@@ -190,6 +191,8 @@ export interface DiskDeps {
     DataFiles,
     'names' | 'readChunks' | 'create' | 'rename' | 'remove' | 'freeBytes'
   >;
+  /** Syncs all earlier writes to disk. Resolves with false if that fails. */
+  sync(): PromiseLike<boolean>;
   readonly saves: SaveManager;
   readonly transfers: ValueTransfers;
   readonly libraryNames: LibraryNameStore;
@@ -206,6 +209,10 @@ export interface MetricsDeps {
   damagedRecords(): number;
   /** Number of keys removed by expiry since startup. */
   expiredKeys(): number;
+  expiredFields(): number;
+  evictedKeys(): number;
+  /** The size of this node's data, which `maxmemory` limits. */
+  dataBytes(): number;
   /** Resets the counters of the lower layers for CONFIG RESETSTAT. */
   resetStatistics(): void;
 }
@@ -267,6 +274,10 @@ export interface CommandDeps {
   readonly keyspace: KeyspaceDeps;
   readonly cluster: ClusterDeps;
   readonly health: HealthDeps;
+  readonly memory: Pick<
+    MemoryLimit,
+    'isActive' | 'isTight' | 'whenRoom' | 'trackWrite' | 'record' | 'flushAccesses' | 'usageOf'
+  >;
   readonly connections: ConnectionsDeps;
   readonly disk: DiskDeps;
   readonly metrics: MetricsDeps;

@@ -37,6 +37,7 @@ import type { Dispatch } from '../core/dispatch.ts';
 import { Diagnostics } from '../diagnostics/diagnostics.ts';
 import { type CommandCounters, Statistics } from '../diagnostics/statistics.ts';
 import { withReplayCommands } from '../import/stream-commands.ts';
+import { recordKeyUsage } from '../keyspace/key-usage.ts';
 import { commandPolicy } from '../keyspace/sloppy-commands.ts';
 import type { CommandMetadata } from '../metadata/command-metadata.ts';
 import { largeRequestArguments, type PipelineOverlap } from '../metadata/command-metadata.ts';
@@ -150,6 +151,8 @@ export class Dispatcher implements Dispatch {
     // request must not join them.
     if (this.#pause.isActive) return false;
     if (session.contexts !== undefined) return false;
+    const { memory } = this.#deps;
+    if (memory.isActive && mayAddData(session, entry) && memory.isTight) return false;
     if (this.#joinsScriptQueue(session, args, entry)) return 'queued';
     if (entry.isScript && isIndependentScript(this.#callOf(session), entry, args)) return true;
     // In a multi-node ring a transaction waits for other nodes before it executes, so later
@@ -305,6 +308,14 @@ export class Dispatcher implements Dispatch {
     const isNew = sinceMs === undefined;
     if (isNew && this.#pause.mustWait(session, mayWrite(session, entry, 'mayReplicate')))
       return this.#admitAfterPause(session, entry, rawArgs);
+    const { memory } = this.#deps;
+    const isLimited = memory.isActive && mayAddData(session, entry);
+    const room = isLimited && isNew ? memory.whenRoom(entry.keysOf(rawArgs)) : undefined;
+    if (room !== undefined) {
+      const owned = retainArguments(rawArgs);
+      return room.then(() => this.#admit(session, entry, owned));
+    }
+    if (memory.isActive) recordKeyUsage(this.#deps, session, entry, rawArgs);
     const args = entry.withCanonicalName(rawArgs);
     if (session.queue !== undefined && !neverQueued.has(entry.fullName)) {
       return this.#enqueue(session, session.queue, { entry, args: retainArguments(args) });
@@ -317,6 +328,7 @@ export class Dispatcher implements Dispatch {
       call,
       args.length > largeRequestArguments ? retainArguments(args) : args,
     );
+    if (isLimited && isPromise(reply)) memory.trackWrite(args, reply);
     if (session.caching !== undefined) resetCachingAfter(session, entry, reply);
     return reply;
   }
@@ -366,7 +378,7 @@ export class Dispatcher implements Dispatch {
       return toErrorReply(new NotCoordinator()).text;
     }
     const refusal = this.#deps.health.refusal();
-    if (refusal === undefined) return this.#diskFullError(session, entry, args);
+    if (refusal === undefined) return this.#noRoomError(session, entry, args);
     const runsOthers = entry.isScript || (entry.fullName === 'exec' && session.queue !== undefined);
     if (entry.row.flags.includes('stale') && !runsOthers) return undefined;
     return refusal.scope === 'everything' || mayWrite(session, entry, 'writes')
@@ -375,16 +387,16 @@ export class Dispatcher implements Dispatch {
   }
 
   /** EXEC checks its commands again, because the disk may have filled since they were queued. */
-  #diskFullError(
+  #noRoomError(
     session: Session,
     entry: CommandMetadata,
     args: readonly Buffer[],
   ): string | undefined {
-    if (entry.writes) return this.#deps.health.diskFullError(entry, args, session.db);
+    if (entry.writes) return this.#deps.health.noRoomError(entry, args, session.db);
     if (session.queue === undefined || session.queueFailed || entry.fullName !== 'exec')
       return undefined;
     for (const command of session.queue) {
-      const refusal = this.#diskFullError(session, command.entry, command.args);
+      const refusal = this.#noRoomError(session, command.entry, command.args);
       if (refusal !== undefined) return refusal;
     }
     return undefined;
@@ -448,6 +460,11 @@ export class Dispatcher implements Dispatch {
 function abortTransaction(session: Session, refusal: string): string {
   resetMultiState(session);
   return `EXECABORT Transaction discarded because of: ${refusal.replace(/^ERR /, '')}`;
+}
+
+function mayAddData(session: Session, entry: CommandEntry): boolean {
+  if (session.queue === undefined) return entry.addsData || (entry.isScript && entry.mayWrite);
+  return entry.row.name === 'exec' && session.queue.some((command) => command.entry.mayWrite);
 }
 
 /** `flag` selects the property that counts as a write. EXEC is a write if any queued command is. */

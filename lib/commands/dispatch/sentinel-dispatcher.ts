@@ -7,7 +7,7 @@ import { assert } from '../../base/assert.ts';
 import { RedisError } from '../../base/errors.ts';
 import type { Command, CommandContext } from '../core/command.ts';
 import type { CommandDeps, ConnectionsDeps } from '../core/deps.ts';
-import { redisVersion } from '../protocol/redis-version.ts';
+import { redisVersionOf } from '../protocol/redis-version.ts';
 import { masterNames } from '../sentinel/sentinel-addresses.ts';
 import { recordsOf, sentinelCommand } from '../sentinel/sentinel-command.ts';
 import { createInfoHandler } from '../server/info.ts';
@@ -24,7 +24,7 @@ const info = createInfoHandler({
   server: {
     title: 'Server',
     fields: ({ deps, session }) => [
-      ['redis_version', redisVersion],
+      ['redis_version', redisVersionOf(deps).text],
       ['redis_mode', 'sentinel'],
       ['redynamo_version', deps.server.version],
       ['run_id', deps.server.runId],

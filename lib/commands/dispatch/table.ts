@@ -20,6 +20,7 @@ import { uploadCommand } from '../dump/uploads.ts';
 import { dynCommands } from '../dynamo/dyn.ts';
 import { keyCommands } from '../generic/keys.ts';
 import { geoCommands } from '../geo/geo.ts';
+import { fieldExpiryCommands } from '../hash/field-expiry.ts';
 import { hashCommands } from '../hash/hashes.ts';
 import { hyperloglogCommands } from '../hyperloglog/hyperloglog.ts';
 import { replicaOfCommands } from '../import/replicaof.ts';
@@ -46,6 +47,7 @@ export const commandTable: readonly Command[] = [
   ...bitmapCommands,
   ...hyperloglogCommands,
   ...hashCommands,
+  ...fieldExpiryCommands,
   ...listCommands,
   ...setCommands,
   ...sortedSetCommands,

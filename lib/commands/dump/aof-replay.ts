@@ -20,7 +20,6 @@ import { errorPrefixes } from '../protocol/error-prefixes.ts';
 import { Session } from '../session/session.ts';
 import type { AofSupport } from './aof-support.ts';
 import { addNewerCommands } from './replay-commands.ts';
-import { addHashCommands } from './replay-hashes.ts';
 import { ReplayKeyspace } from './replay-keyspace.ts';
 import { addStreamCommands } from './replay-streams.ts';
 import { type Args, buildRequest, ReplayTable, toKeyword } from './replay-table.ts';
@@ -55,7 +54,6 @@ export function replayAof<T>(
   const table = new ReplayTable(canonicalCommands.entries.map(({ row }) => row));
   keyspace.install(table);
   addNewerCommands(table);
-  addHashCommands(table, keyspace.marker);
   addStreamCommands(table);
   return aof.withScratchNode(table.rows, async (node) => {
     const replay = new Replay(node.dispatch, keyspace);

@@ -1,10 +1,12 @@
 /** Converts between a collection's elements and its RDB representation. */
 
+import { encodeField, fieldExpiryOf, fieldValueOf } from '../../model/collections/hash-fields.ts';
 import { assignListPositions } from '../../model/collections/list-positions.ts';
 import type { Element } from '../../model/collections/pages/ordering.ts';
 import { decodeScore, encodeScore } from '../../model/collections/scores.ts';
+import { earliestExpiryOf } from '../../redis/rdb/expiring-hashes.ts';
 import type { StreamTrailer } from '../../redis/rdb/streams.ts';
-import type { RdbElements } from '../../redis/rdb/value.ts';
+import type { RdbElements, RdbField } from '../../redis/rdb/value.ts';
 import {
   type RdbCollection,
   type RdbGroup,
@@ -54,7 +56,7 @@ export function toRdbElements(
 ): RdbElements {
   switch (type) {
     case 'hash':
-      return { type, fields: elements.map(({ name, value }) => [name, value]) };
+      return { type, fields: elements.map(toRdbField) };
     case 'set':
       return { type, members: elements.map(({ name }) => name) };
     case 'list':
@@ -62,6 +64,11 @@ export function toRdbElements(
     case 'sortedSet':
       return { type, members: elements.map(({ name, value }) => [name, decodeScore(value)]) };
   }
+}
+
+function toRdbField({ name, value }: Element): RdbField {
+  const expireAtMs = fieldExpiryOf(value);
+  return expireAtMs === 0 ? [name, fieldValueOf(value)] : [name, fieldValueOf(value), expireAtMs];
 }
 
 export function streamTrailer(stream: Stream): StreamTrailer {
@@ -86,7 +93,8 @@ function groupContents(stream: Stream, group: ConsumerGroup): RdbGroup {
     const consumer = releasedConsumer;
     for (const id of late) pending.push({ id, consumer, deliveredAtMs: 0, deliveries: 0 });
     pending.sort((a, b) => (a.id < b.id ? -1 : 1));
-    if (!group.hasConsumer(consumer)) consumers.unshift({ name: consumer, seenAtMs: 0 });
+    if (!group.hasConsumer(consumer))
+      consumers.unshift({ name: consumer, seenAtMs: 0, activeAtMs: 0 });
   }
   return { name, lastId, entriesRead, pending, consumers };
 }
@@ -112,7 +120,12 @@ export function fromRdbCollection(
   const kind = value.type;
   switch (value.type) {
     case 'hash':
-      return { kind, elements: value.fields };
+      if (earliestExpiryOf(value.fields) !== 0)
+        call.deps.cluster.members.requireAll('redis-8', 'Hash field expiry');
+      return {
+        kind,
+        elements: value.fields.map(([name, text, atMs = 0]) => [name, encodeField(text, atMs)]),
+      };
     case 'set':
       return { kind, elements: value.members.map((member) => [member, '']) };
     case 'list':

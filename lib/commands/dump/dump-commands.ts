@@ -74,34 +74,31 @@ const dump: Handler = (call, args) => {
 interface RestoreOptions {
   readonly replace: boolean;
   readonly isAbsolute: boolean;
+  /** IDLETIME in seconds, or FREQ. */
+  readonly usage: { readonly kind: 'idle' | 'frequency'; readonly value: number } | undefined;
 }
 
-/** IDLETIME and FREQ are validated but have no effect. */
 function parseRestoreOptions(args: readonly Buffer[]): RestoreOptions {
   const options = new OptionReader(args, 4);
   let [replace, isAbsolute] = [false, false];
-  let usage: 'idletime' | 'freq' | undefined;
+  let usage: RestoreOptions['usage'];
   while (!options.done) {
     if (options.take('replace')) replace = true;
     else if (options.take('absttl')) isAbsolute = true;
-    else if (usage !== 'freq' && options.take('idletime')) {
-      usage = 'idletime';
-      if (parseClampedInteger(options.value()) < 0) {
-        options.reject('ERR Invalid IDLETIME value, must be >= 0');
-      }
-    } else if (usage !== 'idletime' && options.take('freq')) {
-      usage = 'freq';
-      const frequency = parseClampedInteger(options.value());
-      if (frequency < 0 || frequency > 255) {
+    else if (usage?.kind !== 'frequency' && options.take('idletime')) {
+      usage = { kind: 'idle', value: Math.min(parseClampedInteger(options.value()), 2 ** 31) };
+      if (usage.value < 0) options.reject('ERR Invalid IDLETIME value, must be >= 0');
+    } else if (usage?.kind !== 'idle' && options.take('freq')) {
+      usage = { kind: 'frequency', value: parseClampedInteger(options.value()) };
+      if (usage.value < 0 || usage.value > 255)
         options.reject('ERR Invalid FREQ value, must be >= 0 and <= 255');
-      }
     } else options.reject();
   }
-  return { replace, isAbsolute };
+  return { replace, isAbsolute, usage };
 }
 
 const restore: Handler = (call, args) => {
-  const { replace, isAbsolute } = parseRestoreOptions(args);
+  const { replace, isAbsolute, usage } = parseRestoreOptions(args);
   const key = argument(args, 1);
   return andThen(call.coordinator.read(call.session.db, key), (current) => {
     if (current !== undefined && !replace) throw new RedisError(busyKey);
@@ -116,6 +113,7 @@ const restore: Handler = (call, args) => {
     if (expireAtMs !== 0 && expireAtMs <= expiryTimeOf(call)) {
       return andThen(updateKey(call, key, { kind: 'delete' }), () => ok);
     }
+    if (usage !== undefined) call.deps.memory.record(call.session.db, key, usage.kind, usage.value);
     return write(call, key, value, { expireAtMs, replace });
   });
 };
@@ -207,6 +205,8 @@ function restoreElements(
   return replaceElements(call, key, kind, elements, restoreEvent);
 }
 
+const restoreAtomically = withStringFallback(restore);
+
 const onKey = { group: 'generic', keys: firstArgumentKey, since: '2.6.0' } as const;
 
 const restoreDefaults = {
@@ -216,7 +216,11 @@ const restoreDefaults = {
   syntax: 'key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]',
   overlaps: true,
   path: 'transaction',
-  handler: withStringFallback(restore),
+  handler: (call: CommandContext, args: readonly Buffer[]) => {
+    // The access to the key must not overtake the IDLETIME or FREQ that its coordinator sets.
+    call.deps.memory.flushAccesses();
+    return restoreAtomically(call, args);
+  },
 } as const;
 
 export const dumpCommands: readonly Command[] = [

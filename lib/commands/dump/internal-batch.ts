@@ -43,7 +43,7 @@ export async function runInternalBatch(
   const call = withNewSession(parent, db);
   const queue = commands.map((args) => lookUp(call, args));
   for (const command of queue) {
-    const refusal = diskFullError(call, command);
+    const refusal = noRoomError(call, command);
     if (refusal !== undefined) return refusal;
   }
   const remote = new RemoteBatch(
@@ -63,7 +63,7 @@ export async function runInternalBatch(
 export async function runInternal(parent: CommandContext, db: number, args: Args): Promise<Reply> {
   const call = withNewSession(parent, db);
   const command = lookUp(call, args);
-  return diskFullError(call, command) ?? command.entry.run(call, args);
+  return noRoomError(call, command) ?? command.entry.run(call, args);
 }
 
 function lookUp({ commands }: CommandContext, args: Args): QueuedCommand {
@@ -72,10 +72,10 @@ function lookUp({ commands }: CommandContext, args: Args): QueuedCommand {
   return { entry, args };
 }
 
-function diskFullError(
+function noRoomError(
   { deps, session }: CommandContext,
   { entry, args }: QueuedCommand,
 ): ErrorReply | undefined {
-  const text = entry.writes ? deps.health.diskFullError(entry, args, session.db) : undefined;
+  const text = entry.writes ? deps.health.noRoomError(entry, args, session.db) : undefined;
   return text === undefined ? undefined : new ErrorReply(text);
 }

@@ -7,7 +7,12 @@ import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { andThen } from '../../base/maybe-promise.ts';
 import type { Element } from '../../model/collections/pages/ordering.ts';
-import { dumpFooterBytes, encodeDump, valueTypeCode, writeElements } from '../../redis/rdb/dump.ts';
+import {
+  dumpFooterBytes,
+  encodeDump,
+  writeCollectionHeader,
+  writeElements,
+} from '../../redis/rdb/dump.ts';
 import { RdbWriter } from '../../redis/rdb/rdb-writer.ts';
 import { entriesPerPack, writeStreamPack, writeStreamTrailer } from '../../redis/rdb/streams.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
@@ -27,6 +32,7 @@ import {
   parseTransferCursor,
 } from '../dump-files/value-transfers.ts';
 import { lookUpAny } from '../keyspace/access.ts';
+import { HashView } from '../keyspace/hash-view.ts';
 import { firstArgumentKey } from '../metadata/command-metadata.ts';
 import { argument, isKeyword } from '../protocol/arguments.ts';
 import { Stream, toStreamEntry } from '../stream/stream.ts';
@@ -39,12 +45,13 @@ const startCursor = 'start';
 /** Returns the bytes before the elements, and the transfer of the rest. */
 function startDump(call: CommandContext, elements: KeyElements): [Buffer, SnapshotTransfer] {
   const { kind, size } = elements;
+  const earliestMs = kind === 'hash' ? new HashView(call, elements).earliestExpiryMs : 0;
   const headerFor = (count: number): Buffer =>
-    Buffer.from(new RdbWriter().byte(valueTypeCode(kind)).writeLength(count).finish());
+    Buffer.from(writeCollectionHeader(new RdbWriter(), kind, count, earliestMs).finish());
   if (kind !== 'stream') {
     const encode = (piece: readonly Element[]): Buffer => {
       const writer = new RdbWriter();
-      writeElements(writer, toRdbElements(kind, piece));
+      writeElements(writer, toRdbElements(kind, piece), earliestMs);
       return writer.finish();
     };
     return [headerFor(size), new SnapshotTransfer(elements, { from: 0, to: size }, encode)];
@@ -112,8 +119,6 @@ function nextPiece(call: CommandContext, key: Buffer, cursor: Buffer): Reply {
   return [finalCursor, bytes, transfer.expireAtMs];
 }
 
-const handler = atomicOnFirstKey(dump);
-
 export const piecewiseDumpCommand: Command = {
   group: 'dynamo',
   since: '0.3.0',
@@ -125,8 +130,6 @@ export const piecewiseDumpCommand: Command = {
   syntax: 'key cursor',
   overlaps: true,
   path: 'transaction',
-  handler: (call, args) => {
-    call.deps.cluster.members.requireAll('piecewise-values', 'DYN.DUMP');
-    return handler(call, args);
-  },
+  requires: 'piecewise-values',
+  handler: atomicOnFirstKey(dump),
 };

@@ -156,8 +156,6 @@ function install(
   return ok;
 }
 
-const handler = atomicOnFirstKey(restore);
-
 export const piecewiseRestoreCommand: Command = {
   group: 'dynamo',
   since: '0.3.0',
@@ -169,8 +167,6 @@ export const piecewiseRestoreCommand: Command = {
   syntax: 'key cursor serialized-value [END unix-time-milliseconds [REPLACE]]',
   overlaps: true,
   path: 'transaction',
-  handler: (call, args) => {
-    call.deps.cluster.members.requireAll('piecewise-values', 'DYN.RESTORE');
-    return handler(call, args);
-  },
+  requires: 'piecewise-values',
+  handler: atomicOnFirstKey(restore),
 };

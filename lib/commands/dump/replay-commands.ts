@@ -1,10 +1,3 @@
-/**
- * Commands and options that Redis 8 and Valkey 9 write to an AOF and Redis 7.0
- * lacks. A conditional command is logged only if its condition held, so conditions are dropped.
- */
-
-import { maxValueOf } from '../../base/arrays.ts';
-import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { toHashableString } from '../../base/hashable.ts';
 import { andThen } from '../../base/maybe-promise.ts';
@@ -14,8 +7,7 @@ import { ok, type Reply } from '../../redis/resp/reply.ts';
 import { maxScanPageKeys } from '../../replication/coordinator/common/coordinator.ts';
 import { atomicOnKeys, elementsToCopy, replaceElements } from '../collections/elements.ts';
 import type { CommandContext, Handler } from '../core/command.ts';
-import { lookUpString, updateKey } from '../keyspace/access.ts';
-import { readEach } from '../keyspace/fan-out.ts';
+import { lookUpString } from '../keyspace/access.ts';
 import { keysAfterNumkeys } from '../metadata/command-metadata.ts';
 import {
   argument,
@@ -26,21 +18,19 @@ import {
 import { type Args, buildRequest, type ReplayTable, toKeyword } from './replay-table.ts';
 
 export function addNewerCommands(table: ReplayTable): void {
-  const [set, del] = [table.handlerOf('set'), table.handlerOf('del')];
+  const set = table.handlerOf('set');
   table.rewrite('set', (args) => {
     const at = args.findIndex((word, index) => index > 2 && /^ifd?(eq|ne)$/.test(toKeyword(word)));
     return at < 0 ? args : args.toSpliced(at, 2);
   });
-  for (const name of ['delex', 'delifeq']) {
-    table.add(name, -2, (call, args) => del(call, buildRequest('del', argument(args, 1))));
-  }
-  table.add('msetex', -4, async (call, args) => {
+  table.wrap('msetex', () => async (call, args) => {
     for (const request of splitMsetex(args)) await set(call, request);
     return ok;
   });
-  table.wrap('bitop', (original) => (call, args) => {
-    const operator = bitOperators.get(toKeyword(args[1]));
-    return (operator === undefined ? original : bitop(operator))(call, args);
+  // Valkey has conditions on the key as well.
+  table.rewrite('hsetex', (args) => {
+    const end = args.findIndex((word, at) => at > 1 && toKeyword(word) === 'fields');
+    return args.filter((word, at) => at < 2 || at > end || !/^[nx]x$/.test(toKeyword(word)));
   });
   for (const name of ['zunionstore', 'zinterstore']) {
     table.wrap(name, (original) => (call, args) => {
@@ -84,52 +74,6 @@ function cachingCount(pfcount: Handler, setrange: Handler): Handler {
         );
       }),
   );
-}
-
-/** Combines a byte of the first source with the bits set in any, and in several, of the others. */
-type BitOperator = (first: number, any: number, several: number) => number;
-
-const bitOperators = new Map<string, BitOperator>([
-  ['diff', (first, any) => first & ~any],
-  ['diff1', (first, any) => ~first & any],
-  ['andor', (first, any) => first & any],
-  ['one', (first, any, several) => (first ^ any) & ~several],
-]);
-
-function bitop(operator: BitOperator): Handler {
-  return atomicOnKeys(
-    (args) => args.slice(2),
-    (call, args) =>
-      andThen(
-        readEach(call, args.slice(3), (key) => lookUpString(call, key)),
-        (found) => {
-          const bytes = combineBits(
-            operator,
-            found.map((value) => value?.bytes ?? emptyBytes),
-          );
-          const change =
-            bytes.length === 0
-              ? ({ kind: 'delete' } as const)
-              : ({ kind: 'set', bytes, expireAtMs: 0 } as const);
-          return andThen(updateKey(call, argument(args, 2), change), () => ok);
-        },
-      ),
-  );
-}
-
-function combineBits(operator: BitOperator, sources: Args): Buffer {
-  const [first = emptyBytes, ...others] = sources;
-  const result = Buffer.alloc(maxValueOf(sources, ({ length }) => length));
-  for (let at = 0; at < result.length; at += 1) {
-    let any = 0;
-    let several = 0;
-    for (const source of others) {
-      several |= any & (source[at] ?? 0);
-      any |= source[at] ?? 0;
-    }
-    result[at] = operator(first[at] ?? 0, any, several);
-  }
-  return result;
 }
 
 /** AGGREGATE COUNT: a member's score is the sum of the weights of the sets that contain it. */

@@ -2,7 +2,7 @@
  * How the keys of an AOF are represented on the scratch node, and the way back.
  *
  * - No key may expire during replay, because a later command may extend or read it. Every expiry
- *   time is therefore postponed by a fixed amount.
+ *   time is therefore postponed by a fixed amount. Hash fields are kept by freezing expiry.
  * - SWAPDB only changes a mapping of database numbers.
  * - A key of an unsupported type is a placeholder string that names the type, so that the log can
  *   still delete, rename, overwrite or expire it.
@@ -14,7 +14,7 @@ import { RedisError } from '../../base/errors.ts';
 import { andThen } from '../../base/maybe-promise.ts';
 import { decodeDump, encodeDump, isValidDump } from '../../redis/rdb/dump.ts';
 import type { DumpedKey, UnsupportedKey } from '../../redis/rdb/dump-file.ts';
-import { hashWithFieldExpiry, UnsupportedValue } from '../../redis/rdb/extensions.ts';
+import { UnsupportedValue } from '../../redis/rdb/extensions.ts';
 import { ok } from '../../redis/resp/reply.ts';
 import type { CommandDeps } from '../core/deps.ts';
 import { argument, expiryForms, parseClampedInteger } from '../protocol/arguments.ts';
@@ -73,11 +73,8 @@ export class ReplayKeyspace {
     };
     if (!dump.includes(this.marker)) return { ...decoded, dump };
     const value = decodeDump(dump);
-    const unsupportedType =
-      value.type === 'string'
-        ? value.bytes.toString('latin1', this.marker.length, 200)
-        : hashWithFieldExpiry;
-    return { ...decoded, unsupportedType };
+    if (value.type !== 'string') return { ...decoded, dump };
+    return { ...decoded, unsupportedType: value.bytes.toString('latin1', this.marker.length, 200) };
   }
 
   /** Adapts the commands themselves, so that scripts in the log get the same treatment. */

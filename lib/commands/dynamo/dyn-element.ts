@@ -6,6 +6,7 @@
 import { fromMapKey, mapKey, ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
+import { fieldValueOf } from '../../model/collections/hash-fields.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import { Bulk, type Reply } from '../../redis/resp/reply.ts';
 import type { KeyExplanation } from '../../replication/coordinator/common/coordinator.ts';
@@ -14,6 +15,7 @@ import type { ElementKind } from '../../storage/engine/element-keys.ts';
 import { atomicOnFirstKey, elementsToRead } from '../collections/elements.ts';
 import type { CommandContext, Handler } from '../core/command.ts';
 import { collectionKindOf } from '../keyspace/access.ts';
+import { HashView } from '../keyspace/hash-view.ts';
 import { listItemAt } from '../list/list-reads.ts';
 import { argument, isKeyword } from '../protocol/arguments.ts';
 import { scoreReply } from '../sorted-set/replies.ts';
@@ -31,7 +33,7 @@ interface ElementFormat {
 }
 
 const formats: { readonly [kind in ElementKind]: ElementFormat } = {
-  hash: { nameOf: mapKey, toReply: (value) => new Bulk(value) },
+  hash: { nameOf: mapKey, toReply: (value) => new Bulk(fieldValueOf(value)) },
   set: { nameOf: mapKey, toReply: (_, name) => new Bulk(name) },
   sortedSet: { nameOf: mapKey, toReply: scoreReply },
   list: { nameOf: nameOfItem, toReply: (value) => new Bulk(value) },
@@ -65,6 +67,7 @@ export const getElement: Handler = atomicOnFirstKey((call, args) => {
     const { nameOf, toReply } = formats[elements.kind];
     const name = nameOf(argument(args, 3), elements);
     if (name === undefined) return [null, []];
+    if (elements.kind === 'hash' && !new HashView(call, elements).has(name)) return [null, []];
     return [null, elements.siblings(name).map((value) => toReply(value, name))];
   });
 });

@@ -1,10 +1,11 @@
 /**
  * OBJECT and MEMORY USAGE, which imitate Redis as closely as possible for the tools that use them.
- * This server has no encodings or access times, so it reports the encoding that Redis would choose
- * for the current value and an idle time of 0.
+ * This server has no encodings, so it reports the one that Redis would choose for the current value.
  */
+import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { andThen } from '../../base/maybe-promise.ts';
+import { timestampToMs } from '../../model/causal/hybrid-clock.ts';
 import { recordBytes } from '../../model/causal/record-codec.ts';
 import { visibleSibling } from '../../model/causal/visibility.ts';
 import { parseInt64 } from '../../model/strings/integers.ts';
@@ -31,13 +32,11 @@ const sharedReferences = 2 ** 31 - 1;
 /** Bytes that a storage key adds to the key name: slot, hash, database and length. */
 const storedKeyOverheadBytes = 8;
 
-const noFrequency =
-  'ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that ' +
-  'when switching between policies at runtime LRU and LFU data will take some time to adjust.';
-/** The error for OBJECT FREQ when an LFU policy is configured. */
-const frequencyNotTracked =
-  'ERR access frequency is not tracked, because no key is ever evicted; use MONITOR to ' +
-  'see which keys are accessed';
+const policyNote =
+  'Please note that when switching between policies at runtime LRU and LFU data will take some ' +
+  'time to adjust.';
+const noFrequency = `ERR An LFU maxmemory policy is not selected, access frequency not tracked. ${policyNote}`;
+const noIdleTime = `ERR An LFU maxmemory policy is selected, idle time not tracked. ${policyNote}`;
 
 /**
  * Creates an OBJECT handler that dispatches on the key's type and returns null for a missing key.
@@ -79,12 +78,27 @@ function references(bytes: Buffer): Reply {
   return shared ? sharedReferences : 1;
 }
 
-const frequency: Handler = (call, args) =>
-  andThen(peekKey(call, argument(args, 2)), (current) => {
-    if (current === undefined) return null;
-    const policy = call.deps.settings.text('maxmemory-policy');
-    throw new RedisError(policy.endsWith('-lfu') ? frequencyNotTracked : noFrequency);
-  });
+/** OBJECT FREQ or IDLETIME. They run on the key's coordinator, because only owners know its use. */
+function usageHandler(wantsFrequency: boolean): Handler {
+  const read: Handler = (call, args) => {
+    const { deps, session } = call;
+    const key = ownedCopy(argument(args, 2));
+    return andThen(call.coordinator.readRecord(session.db, key), (record) => {
+      const current = record && visibleSibling(record, wallMsOf(call));
+      if (current === undefined) return null;
+      if (deps.settings.text('maxmemory-policy').endsWith('-lfu') !== wantsFrequency)
+        throw new RedisError(wantsFrequency ? noFrequency : noIdleTime);
+      const usage = deps.memory.usageOf(session.db, key, timestampToMs(current.order));
+      return wantsFrequency ? usage.frequency : Math.floor(usage.idleMs / 1000);
+    });
+  };
+  const onCoordinator = atomicOnKeys(secondKey, read, read);
+  return (call, args) => {
+    if (!call.deps.memory.isActive) return read(call, args);
+    call.deps.memory.flushAccesses();
+    return onCoordinator(call, args);
+  };
+}
 
 /** Number of elements that MEMORY USAGE samples by default, as in Redis. */
 const defaultSamples = 5;
@@ -165,7 +179,7 @@ export const inspectionCommands: readonly Command[] = [
         since: '4.0.0',
         summary: 'Get the logarithmic access frequency counter of a Redis object',
         syntax: 'key',
-        handler: frequency,
+        handler: usageHandler(true),
       },
       {
         ...onKey,
@@ -174,10 +188,7 @@ export const inspectionCommands: readonly Command[] = [
         since: '2.2.3',
         summary: 'Get the time since a Redis object was last accessed',
         syntax: 'key',
-        handler: objectHandler(
-          () => 0,
-          () => 0,
-        ),
+        handler: usageHandler(false),
       },
       {
         ...onKey,

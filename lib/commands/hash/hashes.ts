@@ -14,7 +14,6 @@ import {
 } from '../../model/strings/long-double.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import { Bulk, MapReply, ok, PairsReply } from '../../redis/resp/reply.ts';
-import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { removeNamed } from '../collections/bulk-removal.ts';
 import {
   collectionReader,
@@ -34,6 +33,7 @@ import { mapWithHeartbeats } from '../collections/heartbeat-loops.ts';
 import { handleIfLarge } from '../collections/long-replies.ts';
 import { checkSampleArgs, sampleElements, sampleWithReplacement } from '../collections/sampling.ts';
 import type { Command, CommandContext } from '../core/command.ts';
+import { HashView } from '../keyspace/hash-view.ts';
 import { firstArgumentKey } from '../metadata/command-metadata.ts';
 import { hashEvent } from '../notifications/notifier.ts';
 import { argument, parseInt64Argument } from '../protocol/arguments.ts';
@@ -45,16 +45,20 @@ import { wrongArgumentCount } from '../protocol/errors.ts';
  */
 const maxSinglePageFields = 512;
 
-/** Sets the request's field-value pairs and returns the number of new fields. */
-function setFields(fields: KeyElements, call: CommandContext, args: readonly Buffer[]): number {
-  let added = 0;
-  for (let at = 2; at < args.length; at += 2) {
-    const before = fields.set(mapKey(argument(args, at)), mapKey(argument(args, at + 1)));
-    if (before === undefined) added += 1;
-  }
-  notifyCollectionChanged(call, argument(args, 1), hashEvent('hset'), fields);
-  return added;
+type HashHandler = (fields: HashView, call: CommandContext, args: readonly Buffer[]) => Reply;
+
+function onView(run: HashHandler): ElementsHandler {
+  return (elements, call, args) => run(new HashView(call, elements), call, args);
 }
+
+/** Sets the request's field-value pairs and returns the number of new fields. */
+const setFields: HashHandler = (fields, call, args) => {
+  let added = 0;
+  for (let at = 2; at < args.length; at += 2)
+    if (fields.set(mapKey(argument(args, at)), mapKey(argument(args, at + 1)))) added += 1;
+  notifyCollectionChanged(call, argument(args, 1), hashEvent('hset'), fields.elements);
+  return added;
+};
 
 /** Returns a check that every field argument is followed by a value. */
 function requirePairs(command: string): (args: readonly Buffer[]) => void {
@@ -63,23 +67,20 @@ function requirePairs(command: string): (args: readonly Buffer[]) => void {
   };
 }
 
-const hset: ElementsHandler = (fields, call, args) => setFields(fields, call, args);
-
-const hmset: ElementsHandler = (fields, call, args) => {
+const hmset: HashHandler = (fields, call, args) => {
   setFields(fields, call, args);
   return ok;
 };
 
-const hsetnx: ElementsHandler = (fields, call, args) =>
+const hsetnx: HashHandler = (fields, call, args) =>
   fields.has(mapKey(argument(args, 2))) ? 0 : setFields(fields, call, args);
 
-const hget: ElementsHandler = (fields, _, args) =>
-  toBulkOrNull(fields.get(mapKey(argument(args, 2))));
+const hget: HashHandler = (fields, _, args) => toBulkOrNull(fields.get(mapKey(argument(args, 2))));
 
 /** Longer values are read once, however often a request names their field. */
 const minSharedValueBytes = 256;
 
-const hmget: ElementsHandler = (fields, _, args) => {
+const hmget: HashHandler = (fields, _, args) => {
   let shared: Map<string, string> | undefined;
   return elementNamesFrom(args, 2).map((name) => {
     const value = shared?.get(toHashableString(name)) ?? fields.get(name);
@@ -95,35 +96,37 @@ function fieldReply({ name, value }: Element): readonly [Bulk, Bulk] {
   return [new Bulk(name), new Bulk(value)];
 }
 
-const hgetall: ElementsHandler = (fields, call, args) =>
-  handleIfLarge(call, argument(args, 1), fields, 'map', fieldReply) ??
+const hgetall: HashHandler = (fields, call, args) =>
+  handleIfLarge(call, argument(args, 1), fields.elements, 'map', fieldReply, fields) ??
   new MapReply(mapWithHeartbeats(call, fields, fieldReply));
 
-function listFields(part: 'name' | 'value'): ElementsHandler {
+function listFields(part: 'name' | 'value'): HashHandler {
   const toReply = (field: Element): Reply => new Bulk(field[part]);
   return (fields, call, args) =>
-    handleIfLarge(call, argument(args, 1), fields, 'array', toReply) ??
+    handleIfLarge(call, argument(args, 1), fields.elements, 'array', toReply, fields) ??
     mapWithHeartbeats(call, fields, toReply);
 }
 
-const hdel: ElementsHandler = (fields, call, args) => {
+const hdel: HashHandler = (fields, call, args) => {
+  const names = elementNamesFrom(args, 2);
   const deleted = removeNamed(
-    { call, key: argument(args, 1), elements: fields },
-    elementNamesFrom(args, 2),
+    { call, key: argument(args, 1), elements: fields.elements },
+    fields.expiredCount === 0 ? names : names.filter((name) => fields.has(name)),
   );
-  if (deleted > 0) notifyCollectionChanged(call, argument(args, 1), hashEvent('hdel'), fields);
+  if (deleted > 0)
+    notifyCollectionChanged(call, argument(args, 1), hashEvent('hdel'), fields.elements);
   return deleted;
 };
 
-const hincrby: ElementsHandler = (fields, call, args) => {
+const hincrby: HashHandler = (fields, call, args) => {
   const by = parseInt64Argument(argument(args, 3));
   const name = mapKey(argument(args, 2));
   const value = parseInteger(fromMapKeyPooled(fields.get(name) ?? '0'));
   if (value === undefined) throw new RedisError('ERR hash value is not an integer');
   const sum = addInt64(value, by);
   if (sum === undefined) throw new RedisError('ERR increment or decrement would overflow');
-  fields.set(name, sum.toString(), counterType.integer);
-  notifyCollectionChanged(call, argument(args, 1), hashEvent('hincrby'), fields);
+  fields.increment(name, sum.toString(), counterType.integer);
+  notifyCollectionChanged(call, argument(args, 1), hashEvent('hincrby'), fields.elements);
   return sum;
 };
 
@@ -134,30 +137,30 @@ function parseFiniteIncrement(increment: Buffer): LongDouble {
   return by;
 }
 
-const hincrbyfloat: ElementsHandler = (fields, call, args) => {
+const hincrbyfloat: HashHandler = (fields, call, args) => {
   const by = parseFiniteIncrement(argument(args, 3));
   const name = mapKey(argument(args, 2));
   const value = parseLongDouble(fromMapKey(fields.get(name) ?? '0'));
   if (value === undefined) throw new RedisError('ERR hash value is not a float');
   const sum = formatLongDouble(addLongDoubles(value, by));
   if (sum === undefined) throw new RedisError('ERR increment would produce NaN or Infinity');
-  fields.set(name, sum, counterType.float);
-  notifyCollectionChanged(call, argument(args, 1), hashEvent('hincrbyfloat'), fields);
+  fields.increment(name, sum, counterType.float);
+  notifyCollectionChanged(call, argument(args, 1), hashEvent('hincrbyfloat'), fields.elements);
   return Buffer.from(sum);
 };
 
-const hrandfield: ElementsHandler = (elements, call, args) => {
+const hrandfield: HashHandler = (elements, call, args) => {
   const request = { call, args, elements };
   if (args.length === 2) return toBulkOrNull(sampleWithReplacement(request, 1)[0]?.name);
   const picked = sampleElements(request);
   return args.length > 3 ? new PairsReply(picked.map(fieldReply)) : namesToBulks(picked);
 };
 
-const hscan = collectionScanHandler(
-  'hash',
-  (fields) => (fields.size <= maxSinglePageFields ? fields : undefined),
-  fieldReply,
-);
+const hscan = collectionScanHandler('hash', (elements, call) => {
+  const fields = new HashView(call, elements);
+  const singlePage = elements.size <= maxSinglePageFields ? fields : undefined;
+  return { source: fields, singlePage, toReplies: fieldReply };
+});
 
 const onHash = {
   group: 'hash',
@@ -178,7 +181,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Set the string value of a hash field',
     syntax: 'key field value [field value ...]',
-    ...pointWriter('hash', hset, requirePairs('hset')),
+    ...pointWriter('hash', onView(setFields), requirePairs('hset')),
   },
   {
     ...write,
@@ -188,7 +191,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Set multiple hash fields to multiple values',
     syntax: 'key field value [field value ...]',
-    ...pointWriter('hash', hmset, requirePairs('hmset')),
+    ...pointWriter('hash', onView(hmset), requirePairs('hmset')),
   },
   {
     ...write,
@@ -197,7 +200,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Set the value of a hash field, only if the field does not exist',
     syntax: 'key field value',
-    ...pointWriter('hash', hsetnx),
+    ...pointWriter('hash', onView(hsetnx)),
   },
   {
     ...read,
@@ -206,7 +209,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Get the value of a hash field',
     syntax: 'key field',
-    ...pointReader('hash', hget),
+    ...pointReader('hash', onView(hget)),
   },
   {
     ...read,
@@ -215,7 +218,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Get the values of all the given hash fields',
     syntax: 'key field [field ...]',
-    ...pointReader('hash', hmget),
+    ...pointReader('hash', onView(hmget)),
   },
   {
     ...readAll,
@@ -224,7 +227,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Get all the fields and values in a hash',
     syntax: 'key',
-    handler: longCollectionReader('hash', hgetall),
+    handler: longCollectionReader('hash', onView(hgetall)),
   },
   {
     ...readAll,
@@ -233,7 +236,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Get all the fields in a hash',
     syntax: 'key',
-    handler: longCollectionReader('hash', listFields('name')),
+    handler: longCollectionReader('hash', onView(listFields('name'))),
   },
   {
     ...readAll,
@@ -242,7 +245,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Get all the values in a hash',
     syntax: 'key',
-    handler: longCollectionReader('hash', listFields('value')),
+    handler: longCollectionReader('hash', onView(listFields('value'))),
   },
   {
     ...read,
@@ -251,7 +254,10 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Get the number of fields in a hash',
     syntax: 'key',
-    handler: collectionReader('hash', (fields) => fields.size),
+    handler: collectionReader(
+      'hash',
+      onView((fields) => fields.size),
+    ),
   },
   {
     ...read,
@@ -260,7 +266,10 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Determine if a hash field exists',
     syntax: 'key field',
-    ...pointReader('hash', (fields, _, args) => (fields.has(mapKey(argument(args, 2))) ? 1 : 0)),
+    ...pointReader(
+      'hash',
+      onView((fields, _, args) => (fields.has(mapKey(argument(args, 2))) ? 1 : 0)),
+    ),
   },
   {
     ...onHash,
@@ -271,7 +280,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Delete one or more hash fields',
     syntax: 'key field [field ...]',
-    handler: collectionWriter('hash', hdel),
+    handler: collectionWriter('hash', onView(hdel)),
   },
   {
     ...read,
@@ -282,7 +291,7 @@ export const hashCommands: readonly Command[] = [
     syntax: 'key field',
     ...pointReader(
       'hash',
-      (fields, _, args) => (fields.get(mapKey(argument(args, 2))) ?? '').length,
+      onView((fields, _, args) => (fields.get(mapKey(argument(args, 2))) ?? '').length),
     ),
   },
   {
@@ -293,7 +302,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Increment the integer value of a hash field by the given number',
     syntax: 'key field increment',
-    ...pointWriter('hash', hincrby, (args) => parseInt64Argument(argument(args, 3))),
+    ...pointWriter('hash', onView(hincrby), (args) => parseInt64Argument(argument(args, 3))),
   },
   {
     ...write,
@@ -303,7 +312,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.6.0',
     summary: 'Increment the float value of a hash field by the given amount',
     syntax: 'key field increment',
-    ...pointWriter('hash', hincrbyfloat, (args) => parseFiniteIncrement(argument(args, 3))),
+    ...pointWriter('hash', onView(hincrbyfloat), (args) => parseFiniteIncrement(argument(args, 3))),
   },
   {
     ...readAll,
@@ -314,7 +323,7 @@ export const hashCommands: readonly Command[] = [
     syntax: 'key [count [WITHVALUES]]',
     handler: withArgumentCheck(
       (args) => checkSampleArgs(args, 'withvalues'),
-      collectionReader('hash', hrandfield),
+      collectionReader('hash', onView(hrandfield)),
     ),
   },
   {
@@ -323,7 +332,7 @@ export const hashCommands: readonly Command[] = [
     arity: -3,
     since: '2.8.0',
     summary: 'Incrementally iterate hash fields and associated values',
-    syntax: 'key cursor [MATCH pattern] [COUNT count]',
+    syntax: 'key cursor [MATCH pattern] [COUNT count] [NOVALUES]',
     handler: hscan,
   },
 ];

@@ -4,10 +4,8 @@ import type { Command, CommandIndex } from '../core/command.ts';
 import { quoteArgument } from '../diagnostics/request-format.ts';
 import { isDataCommand } from '../dump/aof-replay.ts';
 import { addNewerCommands, splitMsetex } from '../dump/replay-commands.ts';
-import { readFields } from '../dump/replay-hashes.ts';
 import { addStreamCommands } from '../dump/replay-streams.ts';
 import { type Args, buildRequest, ReplayTable, toKeyword } from '../dump/replay-table.ts';
-import { argument } from '../protocol/arguments.ts';
 import { ImportFailure } from './import-errors.ts';
 
 /** Extends a command table with the commands and options that newer sources replicate. */
@@ -31,29 +29,16 @@ function splitKeys(args: Args): readonly Args[] {
   return args.slice(1).map((key) => buildRequest('del', key));
 }
 
-function toHset(args: Args): readonly Args[] {
-  const { fields, options } = readFields(args, 2);
-  if (options.some((word) => /^[ep]x(at)?$/.test(word))) throw unsupported(args);
-  return [[...buildRequest('hset', argument(args, 1)), ...fields]];
-}
-
 /** The source replicates a conditional command only if its condition held. */
 const translations = new Map<string, (args: Args) => readonly Args[]>([
   ['ping', ignore],
   ['replconf', ignore],
   ['pfdebug', ignore],
-  // No field has an expiry time, or the import would have failed.
-  ['hpersist', ignore],
   ['mset', splitPairs],
   ['msetnx', splitPairs],
   ['msetex', splitMsetex],
   ['del', splitKeys],
   ['unlink', splitKeys],
-  ['hsetex', toHset],
-  [
-    'hgetdel',
-    (args) => [[...buildRequest('hdel', argument(args, 1)), ...readFields(args, 1).fields]],
-  ],
 ]);
 
 /** Throws an ImportFailure if the command is unsupported. */

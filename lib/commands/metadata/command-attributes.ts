@@ -14,7 +14,7 @@ export type KeyAccessFlags = readonly string[];
 export const keyAccess: ReadonlyMap<string, readonly KeyAccessFlags[]> = new Map([
   ...forCommands('getdel', [['RW', 'access', 'delete']]),
   ...forCommands('setnx msetnx', [['OW', 'insert']]),
-  ...forCommands('setex psetex mset restore restore-asking', [['OW', 'update']]),
+  ...forCommands('setex psetex mset msetex restore restore-asking', [['OW', 'update']]),
   ...forCommands('bitop', [
     ['OW', 'update'],
     ['RO', 'access'],
@@ -37,15 +37,21 @@ export const keyAccess: ReadonlyMap<string, readonly KeyAccessFlags[]> = new Map
   ...forCommands('llen', [['RO']]),
   ...forCommands('set', [['RW', 'access', 'update', 'variable_flags']]),
   ...forCommands('setrange expire pexpire expireat pexpireat persist dyn.put', [['RW', 'update']]),
-  ...forCommands('del unlink dyn.del', [['RM', 'delete']]),
+  ...forCommands('del unlink delifeq dyn.del', [['RM', 'delete']]),
   ...forCommands('strlen exists touch type watch memory|usage dyn.explain', [['RO']]),
   ...forCommands('object|encoding object|refcount object|idletime object|freq', [['RO']]),
   ...forCommands('xlen', [['RO']]),
   ...forCommands('xadd xsetid xack xclaim xgroup|setid', [['RW', 'update']]),
-  ...forCommands('xdel xtrim xautoclaim xgroup|destroy xgroup|delconsumer', [['RW', 'delete']]),
+  ...forCommands('xdel xdelex xtrim xautoclaim xgroup|destroy xgroup|delconsumer', [
+    ['RW', 'delete'],
+  ]),
   ...forCommands('xgroup|create xgroup|createconsumer', [['RW', 'insert']]),
   ...forCommands('ssubscribe sunsubscribe spublish', [['not_key']]),
   ...forCommands('hset hmset', [['RW', 'update']]),
+  ...forCommands('hexpire hpexpire hexpireat hpexpireat hpersist hsetex', [['RW', 'update']]),
+  ...forCommands('hgetdel', [['RW', 'access', 'delete']]),
+  ...forCommands('delex', [['RW', 'delete', 'variable_flags']]),
+  ...forCommands('xackdel', [['RW', 'update', 'delete']]),
   ...forCommands('sadd hsetnx', [['RW', 'insert']]),
   ...forCommands('srem hdel', [['RW', 'delete']]),
   ...forCommands('spop', [['RW', 'access', 'delete']]),
@@ -99,7 +105,7 @@ export const commandTips: ReadonlyMap<string, readonly string[]> = new Map([
   ...forCommands('client|info client|list time ttl pttl', [nondeterministic]),
   ...forCommands('cluster|slots cluster|shards cluster|nodes cluster|info', [nondeterministic]),
   ...forCommands('cluster|getkeysinslot cluster|replicas cluster|slaves', [nondeterministic]),
-  ...forCommands('cluster|count-failure-reports', [nondeterministic]),
+  ...forCommands('cluster|count-failure-reports cluster|myshardid', [nondeterministic]),
   ...forCommands('object|encoding object|refcount object|idletime object|freq dump', [
     nondeterministic,
   ]),
@@ -114,10 +120,10 @@ export const commandTips: ReadonlyMap<string, readonly string[]> = new Map([
   ...forCommands('latency|latest latency|history latency|doctor latency|histogram', [
     ...[nondeterministic, allNodes, 'response_policy:special'],
   ]),
-  ...forCommands('wait', [allShards, 'response_policy:agg_min']),
+  ...forCommands('wait waitaof', [allShards, 'response_policy:agg_min']),
   ...forCommands('xadd xtrim xpending xclaim xautoclaim xinfo|consumers', [nondeterministic]),
   ...forCommands('mget', [multiShard]),
-  ...forCommands('mset', [multiShard, allSucceeded]),
+  ...forCommands('mset msetex', [multiShard, allSucceeded]),
   ...forCommands('msetnx', [multiShard, 'response_policy:agg_min']),
   ...forCommands('del unlink exists touch', [multiShard, sum]),
   ...forCommands('scan', [nondeterministic, 'request_policy:special']),
@@ -136,7 +142,7 @@ export const commandTips: ReadonlyMap<string, readonly string[]> = new Map([
 
 /** ACL categories that override the default category of the command's group. */
 export const categoryOverrides: ReadonlyMap<string, readonly string[]> = new Map([
-  ...forCommands('wait readonly readwrite asking command command|count', ['connection']),
+  ...forCommands('wait waitaof readonly readwrite asking command command|count', ['connection']),
   ...forCommands('command|info command|docs command|list', ['connection']),
   ...forCommands('command|getkeys command|getkeysandflags', ['connection']),
   ...forCommands('command|help', ['connection']),
@@ -167,7 +173,7 @@ export const commandComplexities: ReadonlyMap<string, string> = new Map([
   ...forCommands('script|load', 'O(N) with N being the length in bytes of the script body.'),
   ...forCommands('script|exists script|flush', 'O(N) with N being the number of scripts'),
   ...forCommands(
-    'mget mset msetnx del unlink exists touch watch',
+    'mget mset msetnx msetex del unlink exists touch watch',
     'O(N) where N is the number of keys',
   ),
   ...forCommands('lrange lpos', 'O(N) where N is the number of elements examined'),
@@ -181,7 +187,7 @@ export const commandComplexities: ReadonlyMap<string, string> = new Map([
     'O(N) where N is the number of elements that are removed',
   ),
   ...forCommands('xadd', 'O(1), and O(N) where N is the number of entries that it trims'),
-  ...forCommands('xdel xack xclaim', 'O(1) for each id'),
+  ...forCommands('xdel xdelex xack xackdel xclaim', 'O(1) for each id'),
   ...forCommands('xtrim', 'O(N) where N is the number of entries that it deletes'),
   ...forCommands(
     'xrange xrevrange xread xreadgroup xpending xautoclaim',
@@ -192,7 +198,7 @@ export const commandComplexities: ReadonlyMap<string, string> = new Map([
     'O(N) where N is the number of pending entries',
   ),
   ...forCommands('lcs', 'O(N*M) where N and M are the lengths of the values'),
-  ...forCommands('append setrange setbit', 'O(N) where N is the length of the value'),
+  ...forCommands('append setrange setbit digest', 'O(N) where N is the length of the value'),
   ...forCommands('pfadd', 'O(1) for each element'),
   ...forCommands('pfcount pfmerge', 'O(N) where N is the number of keys'),
   ...forCommands('bitfield bitfield_ro', 'O(1) for each operation'),
@@ -200,6 +206,10 @@ export const commandComplexities: ReadonlyMap<string, string> = new Map([
   ...forCommands('bitcount bitpos getrange substr', 'O(N) where N is the length of the value'),
   ...forCommands('scan hscan sscan zscan', 'O(1) for every call, O(N) for a complete iteration'),
   ...forCommands('hset hmset hmget hdel', 'O(N) where N is the number of specified fields'),
+  ...forCommands(
+    'hexpire hpexpire hexpireat hpexpireat hpersist httl hpttl hexpiretime hpexpiretime hgetex hsetex hgetdel',
+    'O(N) where N is the number of specified fields',
+  ),
   ...forCommands('hgetall hkeys hvals', 'O(N) where N is the size of the hash'),
   ...forCommands('sadd srem smismember', 'O(N) where N is the number of specified members'),
   ...forCommands('smembers', 'O(N) where N is the size of the set'),

@@ -3,6 +3,7 @@
  * these types; `command.ts` adds the handlers.
  */
 
+import type { Capability } from '../../cluster/leadership/capabilities.ts';
 import type { PointLookupMode } from '../../storage/replica/point-lookup.ts';
 import { isKeyword } from '../protocol/arguments.ts';
 
@@ -103,6 +104,8 @@ export interface CommandSpec {
    * Index of the `numkeys` argument that precedes a list of keys: `EVAL script numkeys key ...`.
    */
   readonly keyCountAt?: number;
+  /** The number of arguments for each counted key, if values lie between them. */
+  readonly countedKeyStep?: number;
   /**
    * The keys are the first half of the arguments after this keyword: `XREAD STREAMS key key id id`.
    */
@@ -126,6 +129,8 @@ export interface CommandSpec {
    * it.
    */
   readonly mayReplicate?: true;
+  /** The command is refused until every member has this capability. */
+  readonly requires?: Capability;
   readonly group: CommandGroup;
   /** The Redis version that introduced the command, or the Redynamo version for an extension. */
   readonly since: string;
@@ -184,9 +189,15 @@ export const secondArgumentKey: KeyPositions = { first: 2, last: 2, step: 1 };
  * Returns the keys that follow `numkeys`, or none if the count is invalid. The handler reports the
  * error.
  */
-export function keysAfterNumkeys(args: readonly Buffer[], countAt: number): readonly Buffer[] {
+export function keysAfterNumkeys(
+  args: readonly Buffer[],
+  countAt: number,
+  step = 1,
+): readonly Buffer[] {
   const count = Number(args[countAt]?.toString('latin1'));
-  return Number.isInteger(count) && count > 0 ? args.slice(countAt + 1, countAt + 1 + count) : [];
+  if (!Number.isInteger(count) || count <= 0) return [];
+  const counted = args.slice(countAt + 1, countAt + 1 + count * step);
+  return step === 1 ? counted : counted.filter((_, at) => at % step === 0);
 }
 
 /**

@@ -45,6 +45,7 @@ export const keyEvents = {
   copyTo: generic('copy_to'),
   set: string('set'),
   expired: { letter: 'x', name: 'expired' },
+  evicted: { letter: 'e', name: 'evicted' },
   new: { letter: 'n', name: 'new' },
   keymiss: { letter: 'm', name: 'keymiss' },
 } as const satisfies { readonly [name: string]: KeyEvent };

@@ -227,6 +227,10 @@ export class OptionReader {
     return this.#at >= this.#args.length;
   }
 
+  get remaining(): number {
+    return this.#args.length - this.#at;
+  }
+
   /**
    * Consumes the next argument if it matches the lowercase `word` and at least `values` arguments
    * follow. `values` is for commands in which a trailing keyword has another meaning.

@@ -1,5 +1,17 @@
 /**
- * The Redis version reported to clients, which use it for feature detection. Reporting 7.2 or later
- * would advertise unsupported features.
+ * The `redis-version` directive. Clients use the announced version for feature detection, and a few
+ * replies differ between the versions. Every command is available under both.
  */
-export const redisVersion = '7.0.15';
+import { type RedisVersion, redis70, redis74 } from '../../redis/version.ts';
+
+interface HasSettings {
+  readonly settings: { text(name: string): string };
+}
+
+export function isRedis74({ settings }: HasSettings): boolean {
+  return settings.text('redis-version') === '7.4';
+}
+
+export function redisVersionOf(deps: HasSettings): RedisVersion {
+  return isRedis74(deps) ? redis74 : redis70;
+}

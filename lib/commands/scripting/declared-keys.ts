@@ -76,7 +76,8 @@ function isConfinedCall(commands: CommandIndex, call: CommandCall): boolean {
   if (keys !== undefined && !hasDeclaredKeysAt(call, keys)) return false;
   if (keyCountAt === undefined) return keys !== undefined || entry.fullName === 'time';
   const count = wordOf(call.args[keyCountAt]);
-  const counted = { first: keyCountAt + 1, last: keyCountAt + Number(count), step: 1 };
+  const { countedKeyStep: step = 1 } = entry.row;
+  const counted = { first: keyCountAt + 1, last: keyCountAt + Number(count) * step, step };
   return /^\d+$/.test(count) && hasDeclaredKeysAt(call, counted);
 }
 

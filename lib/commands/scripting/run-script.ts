@@ -20,12 +20,15 @@ import {
   SimpleString,
   Verbatim,
 } from '../../redis/resp/reply.ts';
+import type { RedisVersion } from '../../redis/version.ts';
 import { logAclDenial } from '../acl/denials.ts';
 import { checkSessionPermissions, scriptDenialMessage } from '../acl/permissions.ts';
 import type { CommandEntry } from '../core/command.ts';
 import { type CommandContext, type Handler, stableAcrossRetries } from '../core/command.ts';
 import type { CommandDeps } from '../core/deps.ts';
+import { recordKeyUsage } from '../keyspace/key-usage.ts';
 import { argument, parseClampedInteger } from '../protocol/arguments.ts';
+import { redisVersionOf } from '../protocol/redis-version.ts';
 import { Session } from '../session/session.ts';
 import type { TrackedContexts } from '../session/tracked-contexts.ts';
 import { isClusterEnabled } from '../settings/settings.ts';
@@ -100,6 +103,7 @@ export function runScript(
 
 /** The server side of one script execution: runs its commands and enforces its limits. */
 class ScriptExecution implements ScriptRun {
+  readonly version: RedisVersion;
   readonly keys: readonly Buffer[];
   readonly argv: readonly Buffer[];
   readonly #call: CommandContext;
@@ -119,6 +123,7 @@ class ScriptExecution implements ScriptRun {
     { keys, argv, isReadOnly }: ScriptArguments,
     seen: TrackedContexts | undefined,
   ) {
+    this.version = redisVersionOf(call.deps);
     this.keys = keys;
     this.argv = argv;
     this.#isReadOnly = isReadOnly || flags?.has('no-writes') === true;
@@ -148,6 +153,8 @@ class ScriptExecution implements ScriptRun {
       this.#checkDiskSpace(entry, args);
     if (refusal !== undefined) return this.#countError(refusal);
     currentTransaction(this.#call).setScriptCommand(args);
+    const { deps, session } = this.#call;
+    if (deps.memory.isActive) recordKeyUsage(deps, session, entry, args);
     const reply =
       entry.row.keys === undefined ? this.#runKeyless(entry, args) : this.#run(entry, args);
     if (this.#call.session.lastClockMs > this.#nextCheckAtMs) this.#checkLimitsAfterCommand();
@@ -211,7 +218,7 @@ class ScriptExecution implements ScriptRun {
   #checkDiskSpace(entry: CommandEntry, args: readonly Buffer[]): ErrorReply | undefined {
     if (!entry.writes) return undefined;
     const { deps, session } = this.#call;
-    const refusal = deps.health.diskFullError(entry, args, session.db, this.#usesDiskReserve);
+    const refusal = deps.health.noRoomError(entry, args, session.db, this.#usesDiskReserve);
     if (refusal === undefined) {
       this.#usesDiskReserve = true;
       return undefined;

@@ -76,7 +76,7 @@ function countedKeySpec(entry: CommandEntry, countAt: number): Reply {
       spec('keynum', [
         ['keynumidx', 0],
         ['firstkey', 1],
-        ['keystep', 1],
+        ['keystep', entry.row.countedKeyStep ?? 1],
       ]),
     ],
   ]);
@@ -270,15 +270,18 @@ function keysOf(entry: CommandEntry | undefined, request: readonly Buffer[]): re
   }
   const found = entry.keysOf(request);
   const isComplete = keysAfter === undefined || found.length > 0;
-  if (isComplete && (keyCountAt === undefined || hasValidKeyCount(request, keyCountAt)))
+  if (
+    isComplete &&
+    (keyCountAt === undefined || hasValidKeyCount(request, keyCountAt, entry.row.countedKeyStep))
+  )
     return found;
   if (flags.includes('no_mandatory_keys')) return [];
   throw new RedisError('ERR Invalid arguments specified for command');
 }
 
 /** True if `numkeys` is positive and that many keys follow it. */
-function hasValidKeyCount(request: readonly Buffer[], countAt: number): boolean {
-  const { length } = keysAfterNumkeys(request, countAt);
+function hasValidKeyCount(request: readonly Buffer[], countAt: number, step?: number): boolean {
+  const { length } = keysAfterNumkeys(request, countAt, step);
   return length > 0 && length === Number(request[countAt]);
 }
 

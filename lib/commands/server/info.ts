@@ -1,7 +1,7 @@
 /**
  * INFO returns sections of `name:value` lines, which client ready checks, dashboards and redis-cli
  * parse. Field names and section order follow Redis 7, and the `dynamo` section is an extension.
- * Fields of unsupported features (replicas, eviction, child processes, ...) are reported as
+ * Fields of unsupported features (replicas, child processes, ...) are reported as
  * constants if monitoring tools expect them.
  */
 
@@ -10,7 +10,7 @@ import { formatHumanSize } from '../../base/units.ts';
 import { Verbatim } from '../../redis/resp/reply.ts';
 import type { CommandContext, Handler } from '../core/command.ts';
 import type { InfoFields } from '../core/deps.ts';
-import { redisVersion } from '../protocol/redis-version.ts';
+import { redisVersionOf } from '../protocol/redis-version.ts';
 import { isOnReplicaPort, replicaPortFields } from '../sentinel/replica-role.ts';
 import { isClusterEnabled } from '../settings/settings.ts';
 
@@ -87,7 +87,7 @@ function serverFields({ deps }: CommandContext): InfoFields {
   const stats = deps.server.process();
   const nowMs = deps.system.clock.wallMs();
   return [
-    ['redis_version', redisVersion],
+    ['redis_version', redisVersionOf(deps).text],
     ['redis_git_sha1', '00000000'],
     ['redis_git_dirty', 0],
     ['redis_mode', isClusterEnabled(deps) ? 'cluster' : 'standalone'],
@@ -125,15 +125,16 @@ function memoryFields({ deps, scripts }: CommandContext): InfoFields {
     ['used_memory_rss_human', formatHumanSize(stats.residentBytes)],
     ['used_memory_peak', stats.peakMemoryBytes],
     ['used_memory_peak_human', formatHumanSize(stats.peakMemoryBytes)],
+    ['used_memory_dataset', deps.metrics.dataBytes()],
     // Lua scripts do not have a separate heap.
     ['used_memory_lua', 0],
     ['used_memory_lua_human', formatHumanSize(0)],
     ['number_of_cached_scripts', scripts.count],
     ['total_system_memory', stats.totalSystemMemoryBytes],
     ['total_system_memory_human', formatHumanSize(stats.totalSystemMemoryBytes)],
-    ['maxmemory', 0],
-    ['maxmemory_human', '0B'],
-    ['maxmemory_policy', 'noeviction'],
+    ['maxmemory', deps.settings.number('maxmemory')],
+    ['maxmemory_human', formatHumanSize(deps.settings.number('maxmemory'))],
+    ['maxmemory_policy', deps.settings.text('maxmemory-policy')],
     ['mem_fragmentation_ratio', ratio(stats.residentBytes, stats.usedMemoryBytes)],
   ];
 }
@@ -159,7 +160,8 @@ function statsFields({ deps, statistics, notifier }: CommandContext): InfoFields
     ['sync_partial_ok', 0],
     ['sync_partial_err', 0],
     ['expired_keys', deps.metrics.expiredKeys()],
-    ['evicted_keys', 0],
+    ['expired_subkeys', deps.metrics.expiredFields()],
+    ['evicted_keys', deps.metrics.evictedKeys()],
     ['evicted_clients', 0],
     ['keyspace_hits', statistics.keyspaceHits],
     ['keyspace_misses', statistics.keyspaceMisses],

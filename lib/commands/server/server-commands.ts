@@ -10,7 +10,7 @@ import { wrongSubcommand } from '../protocol/errors.ts';
 import { isOnReplicaPort, replicaPortRole } from '../sentinel/replica-role.ts';
 import { info } from './info.ts';
 import { isProtectedActionAllowed } from './protected-actions.ts';
-import { waitCommand } from './wait.ts';
+import { waitAofCommand, waitCommand } from './wait.ts';
 
 function time(call: CommandContext): Reply {
   // Read the clock again on each transaction attempt, because other clients may have stored later
@@ -125,4 +125,5 @@ export const serverCommands: readonly Command[] = [
     handler: () => new SimpleString('Background append only file rewriting started'),
   },
   waitCommand,
+  waitAofCommand,
 ];

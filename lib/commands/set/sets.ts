@@ -143,11 +143,11 @@ const addMovedMember = keyOperation('smove-add', (call, key, member: string) => 
   return null;
 });
 
-const sscan = collectionScanHandler(
-  'set',
-  (set) => (isIntset(set) ? orderedSetMembers(set) : undefined),
-  ({ name }) => [new Bulk(name)],
-);
+const sscan = collectionScanHandler('set', (set) => ({
+  source: set,
+  singlePage: isIntset(set) ? orderedSetMembers(set) : undefined,
+  toReplies: ({ name }) => [new Bulk(name)],
+}));
 
 function checkPop(args: readonly Buffer[]): void {
   if (args.length > 3) throw new RedisError(syntaxError);

@@ -30,6 +30,7 @@ import {
   wallMsOf,
 } from '../core/command.ts';
 import { collectionKindOf, lookUpAny } from '../keyspace/access.ts';
+import { HashView } from '../keyspace/hash-view.ts';
 import { firstArgumentKey, targetKeys } from '../metadata/command-metadata.ts';
 import { listEvent } from '../notifications/notifier.ts';
 import {
@@ -278,7 +279,7 @@ const readValue = keyOperation('sort-value', (call, key, field: string | null) =
   if (visible === undefined) return null;
   if (field === null) return collectionKindOf(visible) === undefined ? mapKey(visible.bytes) : null;
   const fields = anyElementsOf(call, key);
-  return (fields?.kind === 'hash' ? fields.get(field) : undefined) ?? null;
+  return (fields?.kind === 'hash' ? new HashView(call, fields).get(field) : undefined) ?? null;
 });
 
 function store(

@@ -1,11 +1,13 @@
 /** ZREM, ZSCORE, ZMSCORE, ZRANK, ZRANDMEMBER and ZSCAN. */
 
 import { mapKey } from '../../base/bytes.ts';
-import { formatDouble } from '../../base/double-text.ts';
+import { RedisError, syntaxError } from '../../base/errors.ts';
 import { decodeScore } from '../../model/collections/scores.ts';
-import { Bulk } from '../../redis/resp/reply.ts';
+import { Bulk, nullArray } from '../../redis/resp/reply.ts';
+import type { RedisVersion } from '../../redis/version.ts';
 import { removeNamed } from '../collections/bulk-removal.ts';
 import {
+  collectionReader,
   collectionScanHandler,
   type ElementsHandler,
   elementNamesFrom,
@@ -15,7 +17,9 @@ import {
 import { sampleElements, sampleWithReplacement } from '../collections/sampling.ts';
 import type { Handler } from '../core/command.ts';
 import { sortedSetEvent } from '../notifications/notifier.ts';
-import { argument, parseClampedInteger } from '../protocol/arguments.ts';
+import { argument, isKeyword, parseClampedInteger } from '../protocol/arguments.ts';
+import { wrongArgumentCount } from '../protocol/errors.ts';
+import { isRedis74, redisVersionOf } from '../protocol/redis-version.ts';
 import { membersReply, scoreReply } from './replies.ts';
 
 /** Redis returns a sorted set of up to this size in a single ZSCAN reply. */
@@ -37,13 +41,22 @@ export const zscore: ElementsHandler = (members, _, args) =>
 export const zmscore: ElementsHandler = (members, _, args) =>
   elementNamesFrom(args, 2).map((name) => scoreReply(members.get(name)));
 
-export function zrank(isReverse: boolean): ElementsHandler {
-  return (members, _, args) => {
+export function zrank(command: 'zrank' | 'zrevrank'): Handler {
+  const run: ElementsHandler = (members, _, args) => {
+    const withScore = args.length === 4;
     const name = mapKey(argument(args, 2));
     const value = members.get(name);
-    if (value === undefined) return null;
-    const rank = members.ranked('value').rankOf({ name, value });
-    return isReverse ? members.size - 1 - rank : rank;
+    if (value === undefined) return withScore ? nullArray : null;
+    const ascending = members.ranked('value').rankOf({ name, value });
+    const rank = command === 'zrank' ? ascending : members.size - 1 - ascending;
+    return withScore ? [rank, scoreReply(value)] : rank;
+  };
+  const read = collectionReader('sortedSet', run);
+  return (call, args) => {
+    if (args.length === 3 || (args.length === 4 && isKeyword(args[3], 'withscore')))
+      return read(call, args);
+    const isSyntaxError = args.length === 4 && isRedis74(call.deps);
+    throw new RedisError(isSyntaxError ? syntaxError : wrongArgumentCount(command));
   };
 }
 
@@ -58,14 +71,17 @@ export const zrandmember: ElementsHandler = (members, call, args) => {
   return membersReply(call, picked, args.length > 3);
 };
 
-export const zscan: Handler = collectionScanHandler(
-  'sortedSet',
-  (members) => (members.size <= maxListpackEntries ? members.ranked('value').range() : undefined),
-  ({ name, value }) => [new Bulk(name), Buffer.from(formatScanScore(decodeScore(value)))],
-);
+export const zscan: Handler = collectionScanHandler('sortedSet', (members, { deps }) => ({
+  source: members,
+  singlePage: members.size <= maxListpackEntries ? members.ranked('value').range() : undefined,
+  toReplies: ({ name, value }) => [
+    new Bulk(name),
+    formatScanScore(decodeScore(value), redisVersionOf(deps)),
+  ],
+}));
 
 /** Formats a ZSCAN score. Large integers have no exponent, matching small sorted sets in Redis. */
-function formatScanScore(score: number): string {
+function formatScanScore(score: number, version: RedisVersion): string {
   const isInteger = Number.isInteger(score) && Math.abs(score) <= 2 ** 62;
-  return isInteger ? BigInt(score).toString() : formatDouble(score);
+  return isInteger ? BigInt(score).toString() : version.formatDouble(score);
 }

@@ -8,6 +8,7 @@ import {
   parseClampedInteger,
   parseIntegerInRange,
 } from '../protocol/arguments.ts';
+import { isRedis74 } from '../protocol/redis-version.ts';
 import { type ConsumerGroup, requireConsumerGroup } from './consumer-group.ts';
 import { markConsumerSeen } from './delivery.ts';
 import type { Stream } from './stream.ts';
@@ -94,7 +95,8 @@ const xclaim = streamWriteHandler(rawArguments, (stream, args, { call, key, noti
       claimed.push(id);
     }
   }
-  if (claimed.length > 0) markConsumerSeen({ stream, group, consumer, nowMs, notify });
+  const countsAttempts = isRedis74(call.deps);
+  markConsumerSeen({ stream, group, consumer, nowMs, notify, countsAttempts }, claimed.length > 0);
   return claimedReply(stream, claimed, claim.justId);
 });
 
@@ -177,7 +179,8 @@ const xautoclaim = streamWriteHandler(
     const nowMs = wallMsOf(call);
     const { justId } = request;
     const { idle, deleted, next } = findClaimable(stream, group, request, nowMs);
-    if (idle.length > 0) markConsumerSeen({ stream, group, consumer, nowMs, notify });
+    const countsAttempts = isRedis74(call.deps);
+    markConsumerSeen({ stream, group, consumer, nowMs, notify, countsAttempts }, idle.length > 0);
     for (const id of deleted) group.acknowledge(id);
     for (const { id, deliveries } of idle) {
       const count = deliveries + (justId ? 0 : 1);

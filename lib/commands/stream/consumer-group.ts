@@ -9,6 +9,7 @@ import { writeSilently } from '../transactions/content-stamps.ts';
 import { withDelivered } from './delivery-history.ts';
 import { findLateEntries, withRecountedReads } from './late-entries.ts';
 import type { Stream } from './stream.ts';
+import type { ConsumerTimes } from './stream-format.ts';
 import {
   consumerPendingPrefix,
   consumerPrefix,
@@ -27,9 +28,8 @@ import {
 } from './stream-format.ts';
 import { higherStreamId, minStreamId, type StreamId } from './stream-id.ts';
 
-export interface Consumer {
+export interface Consumer extends ConsumerTimes {
   readonly name: string;
-  readonly seenAtMs: number;
 }
 
 /**
@@ -37,6 +37,8 @@ export interface Consumer {
  * call.
  */
 const seenTimeResolutionMs = 100;
+/** The same for a consumer that polls without receiving anything. */
+const idleResolutionMs = 1000;
 
 /** Returns undefined if the group does not exist. */
 export function findConsumerGroup(stream: Stream, name: string): ConsumerGroup | undefined {
@@ -122,7 +124,7 @@ export class ConsumerGroup {
     const prefix = consumerPrefix(this.name);
     return [...this.#stream.withPrefix('name', prefix)].map(({ name, value }) => ({
       name: stripPrefix(name, prefix),
-      seenAtMs: decodeConsumer(value),
+      ...decodeConsumer(value),
     }));
   }
 
@@ -131,15 +133,20 @@ export class ConsumerGroup {
   }
 
   /**
-   * Updates the consumer's seen time, creating the consumer if necessary. Returns true if it is
-   * new.
+   * Updates the consumer's seen time, and its active time if `isActive`. Creates the consumer if
+   * necessary, and then returns true.
    */
-  touchConsumer(name: string, nowMs: number): boolean {
+  touchConsumer(name: string, nowMs: number, isActive = true): boolean {
+    const { elements } = this.#stream;
     const element = consumerPrefix(this.name) + name;
-    const before = this.#stream.elements.get(element);
-    const isRecent =
-      before !== undefined && Math.abs(nowMs - decodeConsumer(before)) < seenTimeResolutionMs;
-    if (!isRecent) writeSilently(this.#stream.elements, element, encodeConsumer(nowMs));
+    const value = elements.get(element);
+    const before = value === undefined ? undefined : decodeConsumer(value);
+    const { seenAtMs = 0, activeAtMs = 0 } = before ?? {};
+    const isRecent = isActive
+      ? Math.abs(nowMs - activeAtMs) < seenTimeResolutionMs
+      : Math.abs(nowMs - seenAtMs) < idleResolutionMs;
+    if (before === undefined || !isRecent)
+      writeSilently(elements, element, encodeConsumer(nowMs, isActive ? nowMs : activeAtMs));
     return before === undefined;
   }
 

@@ -23,13 +23,17 @@ export interface ConsumerContext {
   readonly group: ConsumerGroup;
   readonly consumer: string;
   readonly nowMs: number;
+  /** True if an attempt that yields nothing creates the consumer too, as it does since Redis 7.2. */
+  readonly countsAttempts: boolean;
   /** Emits a keyspace event for the stream. */
   notify(event: string): void;
 }
 
-/** Updates the consumer's seen time, and emits a keyspace event if that creates the consumer. */
-export function markConsumerSeen({ group, consumer, nowMs, notify }: ConsumerContext): void {
-  if (group.touchConsumer(consumer, nowMs)) notify('xgroup-createconsumer');
+/** Records an attempt to read or claim, and emits a keyspace event if that creates the consumer. */
+export function markConsumerSeen(context: ConsumerContext, isActive = true): void {
+  const { group, consumer, nowMs, notify, countsAttempts } = context;
+  if ((isActive || countsAttempts) && group.touchConsumer(consumer, nowMs, isActive))
+    notify('xgroup-createconsumer');
 }
 
 export function streamEntriesAfter(
@@ -109,7 +113,7 @@ export function redeliverPending(
   limit: number,
 ): Reply {
   const { stream, group, consumer, nowMs } = context;
-  markConsumerSeen(context);
+  markConsumerSeen(context, !context.countsAttempts);
   const from = nextStreamId(afterId);
   const found = from === undefined ? [] : takeFirst(group.pendingFor(consumer, from), limit);
   return found.map((pending: PendingEntry) => {
@@ -117,6 +121,28 @@ export function redeliverPending(
     if (entry === undefined) return [formatStreamId(pending.id), nullArray];
     group.deliver({ ...pending, deliveredAtMs: nowMs, deliveries: pending.deliveries + 1 });
     return streamEntryReply(entry);
+  });
+}
+
+/**
+ * Claims the group's pending entries that have been idle for `minIdleMs`, longest first. Each reply
+ * also has the idle time and the number of earlier deliveries.
+ */
+export function claimIdleEntries(
+  context: ConsumerContext,
+  minIdleMs: number,
+  limit: number,
+): readonly Reply[] {
+  const { stream, group, consumer, nowMs } = context;
+  const idle: PendingEntry[] = [];
+  for (const pending of group.pending())
+    if (nowMs - pending.deliveredAtMs >= minIdleMs && stream.has(pending.id)) idle.push(pending);
+  if (idle.length > 0) markConsumerSeen(context);
+  idle.sort((a, b) => a.deliveredAtMs - b.deliveredAtMs);
+  return takeFirst(idle, limit).map(({ id, deliveredAtMs, deliveries }) => {
+    const { fields } = stream.get(id) as StreamEntry;
+    group.deliver({ id, consumer, deliveredAtMs: nowMs, deliveries: deliveries + 1 });
+    return [formatStreamId(id), fields, nowMs - deliveredAtMs, deliveries];
   });
 }
 

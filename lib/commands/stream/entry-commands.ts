@@ -21,6 +21,7 @@ import {
   type StreamIdInputs,
   sequenceBlockOf,
 } from './id-generator.ts';
+import { referencePolicies } from './references.ts';
 import { Stream, toStreamEntry } from './stream.ts';
 import { entryPrefix, entryWriter, stripPrefix } from './stream-format.ts';
 import {
@@ -115,9 +116,12 @@ const xadd = streamWriteHandler(parseXadd, (stream, entry, { call, key, notify }
 /** An explicit ID and NOMKSTREAM depend on the current stream. */
 function sloppyEffectOfXadd(args: readonly Buffer[]): SloppyEffect | undefined {
   let at = 2;
-  while (trimKeywords.some((word) => isKeyword(args[at], word)))
-    at += isKeyword(args[at + 1], '~') || isKeyword(args[at + 1], '=') ? 3 : 2;
-  return isKeyword(args[at], '*') ? 'adds' : undefined;
+  const isAt = (word: string): boolean => isKeyword(args[at], word);
+  for (;;) {
+    if (referencePolicies.some(isAt)) at += 1;
+    else if (!trimKeywords.some(isAt)) return isAt('*') ? 'adds' : undefined;
+    else at += isKeyword(args[at + 1], '~') || isKeyword(args[at + 1], '=') ? 3 : 2;
+  }
 }
 
 const trimKeywords = ['maxlen', 'minid', 'limit'];
@@ -278,7 +282,8 @@ export const streamEntryCommands: readonly Command[] = [
     since: '5.0.0',
     summary: 'Append a new entry to a stream',
     syntax:
-      'key [NOMKSTREAM] [<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> ' +
+      'key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] ' +
+      '[<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> ' +
       'field value [field value ...]',
     handler: xadd,
   },
@@ -330,7 +335,7 @@ export const streamEntryCommands: readonly Command[] = [
     flags: ['write'],
     since: '5.0.0',
     summary: 'Delete the oldest entries of a stream',
-    syntax: 'key <MAXLEN | MINID> [= | ~] threshold [LIMIT count]',
+    syntax: 'key <MAXLEN | MINID> [= | ~] threshold [LIMIT count] [KEEPREF | DELREF | ACKED]',
     handler: xtrim,
   },
   {

@@ -9,6 +9,7 @@ import { helpSubcommand } from '../core/help.ts';
 import { firstArgumentKey, secondArgumentKey } from '../metadata/command-metadata.ts';
 import { argument, isKeyword, OptionReader, parseClampedInteger } from '../protocol/arguments.ts';
 import { wrongSubcommand } from '../protocol/errors.ts';
+import { isRedis74 } from '../protocol/redis-version.ts';
 import {
   ConsumerGroup,
   findConsumerGroup,
@@ -137,7 +138,7 @@ const createConsumer = streamWriteHandler(
     const group = requireGroup(stream, nameArgument(args, 3), context);
     const name = nameArgument(args, 4);
     if (group.hasConsumer(name)) return 0;
-    group.touchConsumer(name, wallMsOf(context.call));
+    group.touchConsumer(name, wallMsOf(context.call), !isRedis74(context.call.deps));
     context.notify('xgroup-createconsumer');
     return 1;
   },

@@ -21,18 +21,32 @@ import {
   parseClampedInteger,
   retainArguments,
 } from '../protocol/arguments.ts';
+import { isRedis74 } from '../protocol/redis-version.ts';
 import { anyKeyIsRemote, runSubcommand } from '../transactions/key-operations.ts';
 import { type ConsumerGroup, requireConsumerGroup } from './consumer-group.ts';
-import { deliverNewEntries, redeliverPending, streamEntriesAfter } from './delivery.ts';
+import {
+  type ConsumerContext,
+  claimIdleEntries,
+  deliverNewEntries,
+  markConsumerSeen,
+  redeliverPending,
+  streamEntriesAfter,
+} from './delivery.ts';
 import { xrevrange } from './entry-commands.ts';
-import type { Stream, StreamEntry } from './stream.ts';
+import type { Stream } from './stream.ts';
 import {
   createStreamContext,
   localWriter,
   openStream,
   streamEntryReply,
 } from './stream-handlers.ts';
-import { maxStreamId, parseStreamId, type StreamId } from './stream-id.ts';
+import {
+  formatStreamId,
+  maxStreamId,
+  parseStreamId,
+  previousStreamId,
+  type StreamId,
+} from './stream-id.ts';
 
 /** The consumer that XREADGROUP reads for. */
 interface GroupReader {
@@ -40,6 +54,8 @@ interface GroupReader {
   readonly consumer: string;
   /** NOACK: delivered entries are not added to the pending entries list. */
   readonly noAck: boolean;
+  /** CLAIM: pending entries that have been idle this long are delivered first. */
+  readonly minIdleMs: number | undefined;
 }
 
 interface ReadRequest {
@@ -50,8 +66,8 @@ interface ReadRequest {
   readonly blockMs: number | undefined;
   readonly keys: readonly Buffer[];
   /**
-   * For each key: an ID, `$` (entries added from now on) or `>` (entries never delivered to the
-   * group).
+   * For each key: an ID, `$` (entries added from now on), `+` (the last entry) or `>` (entries never
+   * delivered to the group).
    */
   readonly after: readonly Buffer[];
 }
@@ -70,6 +86,7 @@ function parseReadRequest(
   let count = 0;
   let names: readonly [string, string] | undefined;
   let noAck = false;
+  let minIdleMs: number | undefined;
   while (!options.take('streams', 1)) {
     if (options.take('block', 1)) {
       if (!mayBlock) options.reject(`ERR ${argument(args, 0)} ${notFromScripts}`);
@@ -85,6 +102,11 @@ function parseReadRequest(
     } else if (options.take('noack')) {
       if (!forGroup) options.reject(onlyForGroups('NOACK'));
       noAck = true;
+    } else if (options.take('claim', 1)) {
+      if (!forGroup) options.reject(onlyForGroups('CLAIM'));
+      const text = 'ERR min-idle-time is not an integer or out of range';
+      minIdleMs = parseClampedInteger(options.value(), text);
+      if (minIdleMs < 0) options.reject('ERR min-idle-time must be a positive integer');
     } else options.reject();
   }
   const streams = options.rest();
@@ -93,7 +115,7 @@ function parseReadRequest(
     throw new RedisError('ERR Missing GROUP option for XREADGROUP');
   }
   return {
-    reader: names && { group: names[0], consumer: names[1], noAck },
+    reader: names && { group: names[0], consumer: names[1], noAck, minIdleMs },
     maxCount: count === 0 ? Number.POSITIVE_INFINITY : count,
     blockMs,
     keys: streams.slice(0, streams.length / 2),
@@ -103,9 +125,9 @@ function parseReadRequest(
 
 const unbalanced =
   'ERR Unbalanced XREAD list of streams: for each stream key an ID or ' + "'$' must be specified.";
-const lastIdWithGroupError =
-  'ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of ' +
-  'this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would ' +
+const meaninglessWithGroup = (id: Buffer): string =>
+  `ERR The ${id} ID is meaningless in the context of XREADGROUP: you want to read the history of ` +
+  `this consumer by specifying a proper ID, or use the > ID to get new messages. The ${id} ID would ` +
   'just return an empty result set.';
 const newIdWithoutGroupError =
   'ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> ' +
@@ -161,9 +183,10 @@ function openSource(
   const where = ' in XREADGROUP with GROUP option';
   const group = reader && requireConsumerGroup(stream, key, reader.group, where);
   const id = ids[at] as Buffer;
-  if (isText(id, '$')) {
-    if (reader !== undefined) throw new RedisError(lastIdWithGroupError);
-    return { key, stream, group, after: stream.lastId };
+  if (isRelativeId(id)) {
+    if (reader !== undefined) throw new RedisError(meaninglessWithGroup(id));
+    const beforeTop = isText(id, '+') ? previousStreamId(stream.topId) : undefined;
+    return { key, stream, group, after: beforeTop ?? stream.lastId };
   }
   const isNew = isText(id, '>');
   if (isNew && reader === undefined) throw new RedisError(newIdWithoutGroupError);
@@ -175,16 +198,28 @@ function openSource(
 function readSource(call: CommandContext, source: Source, request: ReadRequest): Reply | undefined {
   const { key, stream, group, after } = source;
   const { reader, maxCount } = request;
-  let found: readonly StreamEntry[];
   if (reader === undefined || group === undefined) {
-    found = streamEntriesAfter(stream, after ?? stream.lastId, maxCount);
-  } else {
-    const { notify } = createStreamContext(call, key, stream);
-    const context = { stream, group, consumer: reader.consumer, nowMs: wallMsOf(call), notify };
-    if (after !== undefined) return redeliverPending(context, after, maxCount);
-    found = deliverNewEntries(context, maxCount, reader.noAck, localWriter(call, key));
+    const found = streamEntriesAfter(stream, after ?? stream.lastId, maxCount);
+    return found.length === 0 ? undefined : mapWithHeartbeats(call, found, streamEntryReply);
   }
-  return found.length === 0 ? undefined : mapWithHeartbeats(call, found, streamEntryReply);
+  const { consumer, minIdleMs, noAck } = reader;
+  const { notify } = createStreamContext(call, key, stream);
+  const [nowMs, countsAttempts] = [wallMsOf(call), isRedis74(call.deps)];
+  const context: ConsumerContext = { stream, group, consumer, nowMs, notify, countsAttempts };
+  if (after !== undefined) return redeliverPending(context, after, maxCount);
+  const claimed = minIdleMs === undefined ? [] : claimIdleEntries(context, minIdleMs, maxCount);
+  const left = maxCount - claimed.length;
+  const found = left === 0 ? [] : deliverNewEntries(context, left, noAck, localWriter(call, key));
+  if (claimed.length + found.length > 0) {
+    if (minIdleMs === undefined) return mapWithHeartbeats(call, found, streamEntryReply);
+    return claimed.concat(found.map(({ id, fields }) => [formatStreamId(id), fields, 0, 0]));
+  }
+  markConsumerSeen(context, false);
+  return undefined;
+}
+
+function isRelativeId(id: Buffer): boolean {
+  return isText(id, '$') || isText(id, '+');
 }
 
 function isText(argument: Buffer, character: string): boolean {
@@ -306,13 +341,13 @@ function rejectBlockInScripts(forGroup: boolean, run: Handler): Handler {
 const xreadWithIds = readHandler(false);
 
 /**
- * A blocking XREAD resolves `$` to the stream's last ID on arrival, so that it does not miss
+ * A blocking XREAD resolves `$` and `+` to IDs on arrival, so that it does not miss
  * entries added between two attempts.
  */
 const xread: Handler = (call, args) => {
   const { after: ids, blockMs } = parseReadRequest(args, false);
   const waits = blockMs !== undefined && call.txn === undefined && !call.batched;
-  if (!waits || !ids.some((id) => isText(id, '$'))) return xreadWithIds(call, args);
+  if (!waits || !ids.some(isRelativeId)) return xreadWithIds(call, args);
   const resolving = withLastIds(call, retainArguments(args));
   return awaitBeforeBlocking(
     call.session,
@@ -327,22 +362,61 @@ async function withLastIds(
 ): Promise<readonly Buffer[]> {
   const { keys, after: ids } = parseReadRequest(args, false);
   const resolvedIds = ids.map((id, at) =>
-    isText(id, '$') ? lastIdOf(call, keys[at] as Buffer) : Promise.resolve(id),
+    isRelativeId(id) ? resolveId(call, keys[at] as Buffer, id) : Promise.resolve(id),
   );
   return [...args.slice(0, -ids.length), ...(await Promise.all(resolvedIds))];
 }
 
 /**
- * Returns the ID of the last entry. It is equivalent to `$`, because no entry lies between it and
- * the last generated ID.
+ * For `$`, returns the ID of the last entry, because no entry lies between it and the last
+ * generated ID. For `+`, returns the ID before it.
  */
-async function lastIdOf(call: CommandContext, key: Buffer): Promise<Buffer> {
+async function resolveId(call: CommandContext, key: Buffer, relative: Buffer): Promise<Buffer> {
   const request = ['XREVRANGE', key, '+', '-', 'COUNT', '1'].map((word) => Buffer.from(word));
   const read = (): MaybePromise<Reply> => xrevrange(call, request);
   const { isMultiNode } = call.deps.cluster;
   const entries = await (isMultiNode ? shareRead(call, `last ${mapKey(key)}`, read) : read());
   const [last] = entries as readonly (readonly [string, Reply])[];
-  return Buffer.from(last === undefined ? '0-0' : last[0]);
+  const lastId = Buffer.from(last === undefined ? '0-0' : last[0]);
+  const before = isText(relative, '+') ? previousStreamId(parseStreamId(lastId)) : undefined;
+  return before === undefined ? lastId : Buffer.from(formatStreamId(before));
+}
+
+const readForGroup = readHandler(true);
+
+/** No write announces that a pending entry has become idle, so a blocked CLAIM looks this often. */
+const claimIntervalMs = 100;
+
+const xreadgroup: Handler = (call, args) => {
+  const { reader, blockMs } = parseReadRequest(args, true);
+  const waits = blockMs !== undefined && call.txn === undefined && !call.batched;
+  if (!waits || reader?.minIdleMs === undefined) return readForGroup(call, args);
+  return readOrClaim(call, retainArguments(args), blockMs);
+};
+
+async function readOrClaim(
+  call: CommandContext,
+  args: readonly Buffer[],
+  blockMs: number,
+): Promise<Reply> {
+  const { session, deps } = call;
+  const { clock } = deps.system;
+  const streamsAt = args.length - 2 * parseReadRequest(args, true).keys.length - 1;
+  const endAtMs = blockMs === 0 ? Number.POSITIVE_INFINITY : clock.monotonicMs() + blockMs;
+  for (;;) {
+    const attempt = Promise.resolve(readForGroup({ ...call, batched: true }, args));
+    const first = await awaitBeforeBlocking(session, attempt, (reply, ended) =>
+      reply instanceof GroupedReply ? reply : (ended ?? false),
+    );
+    const startedAtMs = clock.monotonicMs();
+    const sliceMs = Math.ceil(Math.min(claimIntervalMs, endAtMs - startedAtMs));
+    if (first !== false || sliceMs <= 0) return first || nullArray;
+    const slice = args.toSpliced(streamsAt, 0, Buffer.from('BLOCK'), Buffer.from(`${sliceMs}`));
+    const reply = await readForGroup(call, slice);
+    // An early timeout comes from CLIENT UNBLOCK.
+    const isEarly = clock.monotonicMs() < startedAtMs + sliceMs - 1;
+    if (reply !== nullArray || isEarly || session.isDisconnected) return reply;
+  }
 }
 
 const row = { group: 'stream', since: '5.0.0', path: 'transaction' } as const;
@@ -366,8 +440,8 @@ export const streamReadCommands: readonly Command[] = [
     keysAfter: { word: 'streams', from: 4 },
     summary: 'Get new or pending entries for a consumer from one or more streams',
     syntax:
-      'GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] ' +
+      'GROUP group consumer [COUNT count] [BLOCK milliseconds] [CLAIM min-idle-time] [NOACK] ' +
       'STREAMS key [key ...] id [id ...]',
-    handler: rejectBlockInScripts(true, readHandler(true)),
+    handler: rejectBlockInScripts(true, xreadgroup),
   },
 ];

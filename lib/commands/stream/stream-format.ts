@@ -183,13 +183,23 @@ function decodeHistory(value: string): DeliveryHistory {
   return { startId: idAt(value, historyStart + 1), ranges };
 }
 
-export function encodeConsumer(seenAtMs: number): string {
-  return tagChars.consumer + encodeU56(seenAtMs);
+export interface ConsumerTimes {
+  readonly seenAtMs: number;
+  /** When the consumer last received or claimed an entry, or 0 if it never has. */
+  readonly activeAtMs: number;
 }
 
-export function decodeConsumer(value: string): number {
+/** The active time follows only if it differs. Releases that do not know it ignore it. */
+export function encodeConsumer(seenAtMs: number, activeAtMs = seenAtMs): string {
+  const active = activeAtMs === seenAtMs ? '' : encodeU56(activeAtMs);
+  return tagChars.consumer + encodeU56(seenAtMs) + active;
+}
+
+export function decodeConsumer(value: string): ConsumerTimes {
   checkTag('consumer', value);
-  return decodeU56(value, 1);
+  const seenAtMs = decodeU56(value, 1);
+  const activeAt = 1 + encodeU56(0).length;
+  return { seenAtMs, activeAtMs: value.length > activeAt ? decodeU56(value, activeAt) : seenAtMs };
 }
 
 /** An entry that was delivered to a consumer but not yet acknowledged. */

@@ -3,7 +3,9 @@
 import { RedisError } from '../../base/errors.ts';
 import type { CommandContext } from '../core/command.ts';
 import { type OptionReader, parseClampedInteger } from '../protocol/arguments.ts';
+import { EntryReferences, type ReferencePolicy, takeReferencePolicy } from './references.ts';
 import type { Stream } from './stream.ts';
+import { entryPrefix, stripPrefix } from './stream-format.ts';
 import { minStreamId, parseStreamId, type StreamId } from './stream-id.ts';
 
 /** Default LIMIT of approximate (`~`) trimming, in multiples of stream-node-max-entries. */
@@ -17,14 +19,16 @@ export interface TrimOptions {
   readonly isApproximate: boolean;
   /** Maximum number of entries to remove. 0 means unlimited, and undefined selects the default. */
   readonly limit: number | undefined;
+  readonly policy: ReferencePolicy;
 }
 
 /** Parses the trimming options shared by XADD and XTRIM. */
 export class TrimOptionsParser {
-  #strategy: Omit<TrimOptions, 'limit'> | undefined;
+  #strategy: Omit<TrimOptions, 'limit' | 'policy'> | undefined;
+  #policy: ReferencePolicy | undefined;
   #limit: number | undefined;
 
-  /** Consumes the next option if it is MAXLEN, MINID or LIMIT. */
+  /** Consumes the next option if it is MAXLEN, MINID, LIMIT or a reference policy. */
   take(options: OptionReader): boolean {
     if (options.take('maxlen', 1)) {
       const isApproximate = this.#parseModifier(options);
@@ -38,6 +42,9 @@ export class TrimOptionsParser {
     } else if (options.take('limit', 1)) {
       this.#limit = parseClampedInteger(options.value());
       if (this.#limit < 0) options.reject('ERR The LIMIT argument must be >= 0.');
+    } else if (this.#policy === undefined) {
+      this.#policy = takeReferencePolicy(options);
+      return this.#policy !== undefined;
     } else return false;
     return true;
   }
@@ -60,7 +67,7 @@ export class TrimOptionsParser {
     if (limit !== undefined && strategy?.isApproximate !== true) {
       throw new RedisError('ERR syntax error, LIMIT cannot be used without the special ~ option');
     }
-    return strategy && { ...strategy, limit };
+    return strategy && { ...strategy, limit, policy: this.#policy ?? 'keepref' };
   }
 
   /** Consumes an optional `~` or `=`, and returns true for `~`. */
@@ -79,7 +86,8 @@ export class TrimOptionsParser {
 /**
  * Trims the stream and returns the number of entries removed. With `~`, Redis removes only whole
  * radix tree nodes. To match it for small entries, trimming stops at a multiple of
- * `stream-node-max-entries` (100 by default), counted from the first entry ever added.
+ * `stream-node-max-entries` (100 by default), counted from the first entry ever added. Under the
+ * other reference policies, only LIMIT counts in whole nodes.
  */
 export function trimStream(
   call: CommandContext,
@@ -88,16 +96,37 @@ export function trimStream(
   trimming: TrimOptions,
 ): number {
   const { settings } = call.deps;
-  const { maxLength, minId, isApproximate } = trimming;
+  const { maxLength, minId, isApproximate, policy } = trimming;
   const { length } = stream;
   const step = isApproximate ? settings.number('stream-node-max-entries') || length : 1;
   const defaultLimit = isApproximate ? defaultLimitNodes * step : 0;
   const limit = (trimming.limit ?? defaultLimit) || Number.POSITIVE_INFINITY;
   const tooOld = minId === minStreamId ? 0 : stream.countBefore(minId);
-  const surplus = Math.min(Math.max(length - maxLength, tooOld), limit);
+  const wanted = Math.max(length - maxLength, tooOld);
+  if (wanted <= 0) return 0;
+  const surplus = Math.min(wanted, limit);
   const remainder = surplus < length ? (stream.metadata.removed + surplus) % step : 0;
-  const count = surplus - remainder;
+  const isExact = policy !== 'keepref' && Math.min(length, surplus - remainder + step) <= limit;
+  const count = isExact ? surplus : surplus - remainder;
   if (count <= 0) return 0;
+  if (policy === 'acked') return trimAcknowledged(stream, count, minId);
+  if (policy === 'delref') new EntryReferences(stream).releaseOldest(count);
   stream.trim(call, key, count);
   return count;
+}
+
+/** Removes up to `count` of the oldest entries that no group refers to. */
+function trimAcknowledged(stream: Stream, count: number, minId: StreamId): number {
+  const references = new EntryReferences(stream);
+  const ids: StreamId[] = [];
+  for (const { name } of stream.entryPreviews({
+    from: minStreamId,
+    to: references.deliveredUpTo,
+  })) {
+    const id = stripPrefix(name, entryPrefix);
+    if (ids.length === count || (minId !== minStreamId && id >= minId)) break;
+    if (!references.has(id)) ids.push(id);
+  }
+  stream.remove(ids, false);
+  return ids.length;
 }

@@ -8,6 +8,7 @@ import { helpSubcommand } from '../core/help.ts';
 import { secondArgumentKey } from '../metadata/command-metadata.ts';
 import { OptionReader, parseClampedInteger } from '../protocol/arguments.ts';
 import { wrongSubcommand } from '../protocol/errors.ts';
+import { isRedis74 } from '../protocol/redis-version.ts';
 import {
   type ConsumerGroup,
   findConsumerGroup,
@@ -47,7 +48,7 @@ function parseFullCount(args: readonly Buffer[]): number | undefined {
 
 const streamInfo = streamReadHandler(
   rawArguments,
-  (stream, args) => {
+  (stream, args, { call }) => {
     requireStream(stream);
     const maxCount = parseFullCount(args);
     const { stats } = stream;
@@ -62,7 +63,9 @@ const streamInfo = streamReadHandler(
       ['recorded-first-entry-id', formatStreamId(stats.firstId)],
     ];
     const more =
-      maxCount === undefined ? summaryFields(stream) : fullFields(stream, stats, maxCount);
+      maxCount === undefined
+        ? summaryFields(stream)
+        : fullFields(stream, stats, maxCount, isRedis74(call.deps));
     return new MapReply([...common, ...more]);
   },
   2,
@@ -82,12 +85,19 @@ function summaryFields(stream: Stream): Fields {
   ];
 }
 
-function fullFields(stream: Stream, extent: StreamStats, maxCount: number): Fields {
+function fullFields(
+  stream: Stream,
+  extent: StreamStats,
+  maxCount: number,
+  hasActiveTime: boolean,
+): Fields {
   return [
     ['entries', takeFirst(stream.range(), maxCount).map(streamEntryReply)],
     [
       'groups',
-      listConsumerGroups(stream).map((group) => groupDetails(stream, group, extent, maxCount)),
+      listConsumerGroups(stream).map((group) =>
+        groupDetails(stream, group, extent, maxCount, hasActiveTime),
+      ),
     ],
   ];
 }
@@ -109,6 +119,7 @@ function groupDetails(
   group: ConsumerGroup,
   extent: StreamStats,
   maxCount: number,
+  hasActiveTime: boolean,
 ): Reply {
   const pending = takeFirst(group.pending(), maxCount);
   return new MapReply([
@@ -124,10 +135,11 @@ function groupDetails(
     [
       'consumers',
       group.consumers.map(
-        ({ name, seenAtMs }) =>
+        ({ name, seenAtMs, activeAtMs }) =>
           new MapReply([
             ['name', fromMapKey(name)],
             ['seen-time', seenAtMs],
+            ...(hasActiveTime ? [['active-time', activeAtMs || -1] as const] : []),
             ['pel-count', group.pendingCountFor(name)],
             [
               'pending',
@@ -170,12 +182,16 @@ const consumersInfo = streamReadHandler(
     const group = findConsumerGroup(stream, name);
     if (group === undefined) throw new RedisError(noSuchGroupError(name, key));
     const nowMs = wallMsOf(call);
+    const sinceActive = (atMs: number): number => (atMs === 0 ? -1 : Math.max(0, nowMs - atMs));
     return group.consumers.map(
       (consumer) =>
         new MapReply([
           ['name', fromMapKey(consumer.name)],
           ['pending', group.pendingCountFor(consumer.name)],
           ['idle', Math.max(0, nowMs - consumer.seenAtMs)],
+          ...(isRedis74(call.deps)
+            ? [['inactive', sinceActive(consumer.activeAtMs)] as const]
+            : []),
         ]),
     );
   },

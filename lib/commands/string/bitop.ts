@@ -33,35 +33,72 @@ const xor: Combine = (target, source) => {
   }
 };
 
-const operators: ReadonlyMap<string, Combine | 'not'> = new Map<string, Combine | 'not'>([
-  ['and', and],
-  ['or', or],
-  ['xor', xor],
-  ['not', 'not'],
-]);
+/** Computes a result of `length` bytes. */
+type Operator = (sources: readonly Buffer[], length: number) => Buffer;
 
-function applyOperator(combine: Combine | 'not', sources: readonly Buffer[]): Buffer {
-  const [first = emptyBytes, ...others] = sources;
-  const result = Buffer.alloc(maxValueOf(sources, ({ length }) => length));
-  result.set(first);
-  if (combine !== 'not') for (const source of others) combine(result, source);
-  else for (let at = 0; at < result.length; at += 1) result[at] = ~(result[at] as number);
-  return result;
+function folding(combine: Combine): Operator {
+  return ([first = emptyBytes, ...others], length) => {
+    const result = Buffer.alloc(length);
+    result.set(first);
+    for (const source of others) combine(result, source);
+    return result;
+  };
 }
 
-const bitop: Handler = (call, args) => {
-  const combine = operators.get(argument(args, 1).toString('latin1').toLowerCase());
-  if (combine === undefined) throw new RedisError(syntaxError);
-  if (combine === 'not' && args.length !== 4) {
-    throw new RedisError('ERR BITOP NOT must be called with a single source key.');
+const intersection = folding(and);
+const union = folding(or);
+
+const not: Operator = (sources, length) => {
+  const result = union(sources, length);
+  for (let at = 0; at < length; at += 1) result[at] = ~(result[at] as number);
+  return result;
+};
+
+/** Intersects a function of the first source with a function of the others. */
+function firstAndRest(ofFirst: Operator, ofRest: Operator): Operator {
+  return (sources, length) =>
+    intersection([ofFirst(sources.slice(0, 1), length), ofRest(sources.slice(1), length)], length);
+}
+
+const exactlyOne: Operator = (sources, length) => {
+  const [result, seen] = [Buffer.alloc(length), Buffer.alloc(length)];
+  for (const source of sources) {
+    for (let at = 0; at < source.length; at += 1) {
+      const [byte, before] = [source[at] as number, seen[at] as number];
+      result[at] = ((result[at] as number) & ~byte) | (byte & ~before);
+      seen[at] = before | byte;
+    }
   }
+  return result;
+};
+
+const operators: ReadonlyMap<string, Operator> = new Map([
+  ['AND', intersection],
+  ['OR', union],
+  ['XOR', folding(xor)],
+  ['NOT', not],
+  ['DIFF', firstAndRest(union, not)],
+  ['DIFF1', firstAndRest(not, union)],
+  ['ANDOR', firstAndRest(union, union)],
+  ['ONE', exactlyOne],
+]);
+
+const bitop: Handler = (call, args) => {
+  const name = argument(args, 1).toString('latin1').toUpperCase();
+  const operator = operators.get(name);
+  if (operator === undefined) throw new RedisError(syntaxError);
+  if (name === 'NOT' && args.length !== 4)
+    throw new RedisError('ERR BITOP NOT must be called with a single source key.');
+  if (['DIFF', 'DIFF1', 'ANDOR'].includes(name) && args.length < 5)
+    throw new RedisError(`ERR BITOP ${name} must be called with at least two source keys.`);
   const target = argument(args, 2);
   return andThen(
     readEach(call, args.slice(3), (key) => lookUpString(call, key)),
     (found) => {
-      const bytes = applyOperator(
-        combine,
-        found.map((stored) => stored?.bytes ?? emptyBytes),
+      const sources = found.map((stored) => stored?.bytes ?? emptyBytes);
+      const bytes = operator(
+        sources,
+        maxValueOf(sources, ({ length }) => length),
       );
       const { db } = call.session;
       const done =
@@ -94,7 +131,7 @@ export const bitopCommands: readonly Command[] = [
     group: 'bitmap',
     since: '2.6.0',
     summary: 'Combine strings bit by bit and store the result',
-    syntax: '<AND | OR | XOR | NOT> destination key [key ...]',
+    syntax: '<AND | OR | XOR | NOT | DIFF | DIFF1 | ANDOR | ONE> destination key [key ...]',
     handler: atomicHandler(bitop, keysOf, bitopAcrossShards),
   },
 ];

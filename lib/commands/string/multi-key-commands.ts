@@ -1,4 +1,4 @@
-/** MGET, MSET and MSETNX. Only MSETNX is refused where it cannot be atomic. */
+/** MGET, MSET, MSETNX and MSETEX. The last two are refused where they cannot be atomic. */
 
 import { RedisError } from '../../base/errors.ts';
 import { hashableKey } from '../../base/hashable.ts';
@@ -8,11 +8,13 @@ import type { Command, CommandContext, Handler } from '../core/command.ts';
 import { peekKey, updateKey } from '../keyspace/access.ts';
 import { readEach, writeEach } from '../keyspace/fan-out.ts';
 import { allArgumentKeys, alternateArgumentKeys } from '../metadata/command-metadata.ts';
-import { argument } from '../protocol/arguments.ts';
+import { keyEvents } from '../notifications/notifier.ts';
+import { argument, OptionReader, parseIntegerInRange } from '../protocol/arguments.ts';
 import { wrongArgumentCount } from '../protocol/errors.ts';
 import { atomicOnlyHandler } from '../transactions/atomic-handler.ts';
 import { type MultiKeyWrite, writeAtomically } from '../transactions/multi-key.ts';
 import { mget } from './mget.ts';
+import { parseSetOptions } from './set-options.ts';
 
 function exists(call: CommandContext, key: Buffer): MaybePromise<boolean> {
   return andThen(peekKey(call, key, true), (stored) => stored !== undefined);
@@ -70,6 +72,37 @@ const msetnx: Handler = (call, args) => {
   );
 };
 
+function parseMsetexPairs(args: readonly Buffer[]): readonly Buffer[] {
+  const count = parseIntegerInRange(argument(args, 1), 1, 2 ** 31 - 1, 'ERR invalid numkeys value');
+  if (2 + 2 * count > args.length) throw new RedisError('ERR wrong number of key-value pairs');
+  return args.slice(2, 2 + 2 * count);
+}
+
+const msetexKeys = (args: readonly Buffer[]): readonly Buffer[] =>
+  parseMsetexPairs(args).filter((_, at) => at % 2 === 0);
+
+const msetex: Handler = (call, args) => {
+  const keys = msetexKeys(args);
+  const options = new OptionReader(args, 2 + 2 * keys.length);
+  const { condition, expireAtMs } = parseSetOptions(call, options, 'msetex');
+  // Unlike SET, Redis announces the expiry time first.
+  const events =
+    expireAtMs === 'keep' || expireAtMs === 0 ? undefined : [keyEvents.expire, keyEvents.set];
+  const setKey = (key: Buffer, at: number): MaybePromise<unknown> =>
+    updateKey(
+      call,
+      key,
+      { kind: 'set', bytes: argument(args, 3 + 2 * at), expireAtMs },
+      call.session.db,
+      events,
+    );
+  return andThen(
+    readEach(call, condition === undefined ? [] : keys, (key) => exists(call, key)),
+    (found) =>
+      found.includes(condition === 'nx') ? 0 : andThen(writeEach(call, keys, setKey), () => 1),
+  );
+};
+
 const onKeys = { group: 'string', overlaps: true } as const;
 const write = ['write', 'denyoom'] as const;
 
@@ -107,5 +140,20 @@ export const multiKeyStringCommands: readonly Command[] = [
     summary: 'Set multiple keys to multiple values, only if none of the keys exist',
     syntax: 'key value [key value ...]',
     handler: atomicOnlyHandler(msetnx, (args) => parsePairs(args, 'msetnx').keys),
+  },
+  {
+    name: 'msetex',
+    arity: -4,
+    flags: [...write, 'movablekeys'],
+    keyCountAt: 1,
+    countedKeyStep: 2,
+    group: 'string',
+    requires: 'redis-8',
+    since: '8.4.0',
+    summary: 'Set multiple keys to multiple values, with a shared expiration',
+    syntax:
+      'numkeys key value [key value ...] [NX | XX] [EX seconds | PX milliseconds | ' +
+      'EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]',
+    handler: atomicOnlyHandler(msetex, msetexKeys),
   },
 ];

@@ -4,16 +4,20 @@
  * submits the update and builds the reply from the old and new state.
  */
 
+import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { andThen, mapResult } from '../../base/maybe-promise.ts';
 import type { Update } from '../../model/strings/update.ts';
 import { noExpireCondition } from '../../model/strings/update.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
 import type { UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
-import { type Command, type CommandContext, type Handler, wallMsOf } from '../core/command.ts';
+import { atomicOnFirstKey } from '../collections/elements.ts';
+import type { Command, CommandContext, Handler } from '../core/command.ts';
 import {
   bytesOrNull,
   countHitOrMiss,
+  countLookup,
   deleteKey,
+  lookUpForWrite,
   notifyIfMissing,
   readValue,
   updateKey,
@@ -27,11 +31,13 @@ import {
   expiryForms,
   isKeyword,
   OptionReader,
-  parseExpiry,
 } from '../protocol/arguments.ts';
+import { conditionalDeleteCommands } from './conditional-deletes.ts';
 import { counterCommands } from './counters.ts';
 import { multiKeyStringCommands } from './multi-key-commands.ts';
+import { parseExpiryOption, parseSetOptions, resolveExpiry } from './set-options.ts';
 import { substringCommands } from './substrings.ts';
+import { comparisons, isSatisfied, type ValueCondition } from './value-conditions.ts';
 
 type SetUpdate = Extract<Update, { kind: 'set' }>;
 
@@ -65,75 +71,41 @@ const set: Handler = (call, args) => {
   if (args.length === 3) {
     return mapResult(updateKey(call, key, { kind: 'set', bytes, expireAtMs: 0 }), okIfApplied);
   }
-  const change = parseSetUpdate(call, args);
-  return mapResult(
-    updateKey(call, key, change),
-    change.readsOld ? oldValueReply(call) : okIfApplied,
-  );
+  const options = parseSetOptions(call, new OptionReader(args, 3), 'set');
+  if (options.match !== undefined) return setIfMatching(call, args);
+  const { expireAtMs, condition, readsOld } = options;
+  return store(call, key, { kind: 'set', bytes, expireAtMs, condition, readsOld });
 };
 
-/**
- * Parses the options of SET in any order. As in Redis, an expiry option may be repeated but not
- * mixed with another.
- */
-function parseSetUpdate(call: CommandContext, args: readonly Buffer[]): SetUpdate {
-  const options = new OptionReader(args, 3);
-  let condition: 'nx' | 'xx' | undefined;
-  let expiry: ExpiryOption | 'keep' | undefined;
-  let readsOld = false;
-  while (!options.done) {
-    if (condition !== 'xx' && options.take('nx')) condition = 'nx';
-    else if (condition !== 'nx' && options.take('xx')) condition = 'xx';
-    else if (options.take('get')) readsOld = true;
-    else expiry = parseExpiryOption(options, expiry, 'keepttl', 'keep');
-  }
-  return {
-    kind: 'set',
-    bytes: argument(args, 2),
-    expireAtMs: expiry === 'keep' ? 'keep' : resolveExpiry(call, expiry, 'set'),
-    condition,
-    readsOld,
-  };
+function store(call: CommandContext, key: Buffer, change: SetUpdate): MaybePromise<Reply> {
+  const toReply = change.readsOld ? oldValueReply(call) : okIfApplied;
+  return mapResult(updateKey(call, key, change), toReply);
 }
+
+const setIfMatching = atomicOnFirstKey((call, args) => {
+  const key = argument(args, 1);
+  const { match, ...options } = parseSetOptions(call, new OptionReader(args, 3), 'set');
+  return andThen(lookUpForWrite(call, key), (current) => {
+    const isAllowed = options.condition !== (current === undefined ? 'xx' : 'nx');
+    if (isAllowed && isSatisfied(match as ValueCondition, current?.bytes))
+      return store(call, key, { kind: 'set', bytes: argument(args, 2), ...options });
+    if (!options.readsOld) return null;
+    countLookup(call, key, current);
+    return bytesOrNull(current);
+  });
+});
 
 const readingOptions = ['nx', 'xx', 'get', 'keepttl'];
 
 /** A SET with an option that depends on the old value is a read-modify-write, not a blind write. */
 function pathOfSet(args: readonly Buffer[]): AccessPath {
+  let path: AccessPath = 'overwrite';
   for (let at = 3; at < args.length; at += 1) {
-    if (readingOptions.some((word) => isKeyword(args[at], word))) return 'change';
+    const isOption = (word: string): boolean => isKeyword(args[at], word);
+    if (comparisons.some(isOption)) return 'transaction';
+    if (readingOptions.some(isOption)) path = 'change';
   }
-  return 'overwrite';
-}
-
-/**
- * Parses one expiry option or `word` (KEEPTTL, PERSIST). Throws if it conflicts with an earlier
- * one.
- */
-function parseExpiryOption<T extends string>(
-  options: OptionReader,
-  earlier: ExpiryOption | T | undefined,
-  word: string,
-  meaning: T,
-): ExpiryOption | T {
-  const found = options.take(word) ? meaning : options.expiry();
-  if (found === undefined || (earlier !== undefined && formOf(earlier) !== formOf(found))) {
-    return options.reject();
-  }
-  return found;
-}
-
-function formOf(expiry: ExpiryOption | string): ExpiryForm | string {
-  return typeof expiry === 'string' ? expiry : expiry.form;
-}
-
-function resolveExpiry(
-  call: CommandContext,
-  expiry: ExpiryOption | undefined,
-  command: string,
-): number {
-  if (expiry === undefined) return 0;
-  return parseExpiry(expiry, wallMsOf(call), command);
+  return path;
 }
 
 const setnx: Handler = (call, args) =>
@@ -226,7 +198,8 @@ const valueCommands: readonly Command[] = [
     since: '1.0.0',
     summary: 'Set the string value of a key',
     syntax:
-      'key value [NX | XX] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | ' +
+      'key value [NX | XX | IFEQ value | IFNE value | IFDEQ digest | IFDNE digest] [GET] ' +
+      '[EX seconds | PX milliseconds | EXAT unix-time-seconds | ' +
       'PXAT unix-time-milliseconds | KEEPTTL]',
     path: pathOfSet,
     handler: set,
@@ -301,6 +274,7 @@ const valueCommands: readonly Command[] = [
 export const stringCommands: readonly Command[] = [
   ...valueCommands,
   ...multiKeyStringCommands,
+  ...conditionalDeleteCommands,
   ...counterCommands,
   ...substringCommands,
 ];

@@ -16,6 +16,7 @@ import { holdsCollection, liveSiblings, visibleSibling } from '../../model/causa
 import type { Reply } from '../../redis/resp/reply.ts';
 import { type CommandContext, type Handler, wallMsOf } from '../core/command.ts';
 import { readEach } from '../keyspace/fan-out.ts';
+import { HashView } from '../keyspace/hash-view.ts';
 import { argument, firstKey } from '../protocol/arguments.ts';
 import { Session, type WatchedKey } from '../session/session.ts';
 import { atomicHandler, currentTransaction } from './atomic-handler.ts';
@@ -51,8 +52,10 @@ export function currentKeyVersion(
       const elements = txn.anyElements(db, owned);
       // Ignore writes to earlier generations of the key, which only some owners may still remember.
       const writes = elements?.seen.filter((dot) => !coversDot(record.vv, dot)) ?? [];
-      const stamp = elements === undefined ? '' : issueContentStamp(elements);
-      return `${encodeVersion(record, nowMs)} ${elements?.size ?? 0}|${formatDots(writes)}|${stamp}`;
+      const expired = elements?.kind === 'hash' ? new HashView(call, elements).expiredCount : 0;
+      const stamp = elements === undefined || expired > 0 ? '' : issueContentStamp(elements);
+      const size = (elements?.size ?? 0) - expired;
+      return `${encodeVersion(record, nowMs)} ${size}|${formatDots(writes)}|${stamp}`;
     },
   );
 }

@@ -11,6 +11,8 @@ export interface ElementStore extends Iterable<Element> {
   readonly size: number;
   /** An index that contains all elements, in any order. */
   readonly primary: RankIndex;
+  /** The fields of a hash that expire, earliest first, or undefined if none does. */
+  readonly expiring: RankIndex | undefined;
   has(name: string): boolean;
   get(name: string): string | undefined;
   /** Adds or replaces an element without reading its previous value. */

@@ -5,8 +5,10 @@
  * A small collection is wholly in memory and iterates in insertion order, as in Redis. Once it
  * outgrows its limits it moves to pages, and any access may then throw `notLoaded`.
  */
+
 import { notLoaded } from '../../base/errors.ts';
 import type { ElementPage } from './element-store.ts';
+import { expiryHeaderOf } from './hash-fields.ts';
 import {
   defaultPageLimits,
   type ElementLayout,
@@ -26,8 +28,10 @@ export const maxTrackedChanges = 5000;
 
 export const unorderedLayout: ElementLayout = {
   primaryOrder: 'hash',
-  isSortedByValue: () => false,
+  sortKeyOf: () => undefined,
 };
+
+export const hashLayout: ElementLayout = { primaryOrder: 'hash', sortKeyOf: expiryHeaderOf };
 
 const pagedOverheadBytes = 2000;
 const noWatchers: readonly Set<string>[] = [];
@@ -80,6 +84,11 @@ export class Elements {
   /** An index that contains all elements, in any order. */
   get primary(): RankIndex {
     return this.#store.primary;
+  }
+
+  /** See `ElementStore.expiring`. The values may be cut after their headers. */
+  get expiring(): RankIndex | undefined {
+    return this.#store.expiring;
   }
 
   get isWatched(): boolean {

@@ -19,8 +19,11 @@ import { emptyTree, type TreeRoot } from './pages/tree-reader.ts';
 /** How a collection type arranges its elements. Index pages depend on it. */
 export interface ElementLayout {
   readonly primaryOrder: 'name' | 'hash';
-  /** True for the values that the value order includes. */
-  isSortedByValue(value: string): boolean;
+  /**
+   * Returns what the value order keeps of a value, or undefined if it leaves the element out. A part
+   * of the value must lie within its preview.
+   */
+  sortKeyOf(value: string): string | undefined;
 }
 
 export interface PageLimits extends PageSize {
@@ -77,7 +80,7 @@ function primaryFormat({ layout, limits, seed, hasStoredValues }: PagedStoreOpti
   return {
     prefixOf: layout.primaryOrder === 'name' ? sortPrefix : (name) => hashElementName(name, seed),
     comparesValues: false,
-    omits: (value) => value.length > maxInlineBytes && !layout.isSortedByValue(value),
+    omits: (value) => value.length > maxInlineBytes && layout.sortKeyOf(value) !== value,
   };
 }
 
@@ -101,6 +104,10 @@ export class PagedStore implements ElementStore {
 
   get size(): number {
     return this.primary.size;
+  }
+
+  get expiring(): RankIndex | undefined {
+    return this.byValue.size === 0 ? undefined : this.byValue;
   }
 
   get state(): PagedState {
@@ -149,7 +156,8 @@ export class PagedStore implements ElementStore {
     if (before === value) return before;
     if (before !== undefined) this.#onRemoved(name, before);
     this.textBytes += name.length + value.length;
-    if (this.#layout.isSortedByValue(value)) this.byValue.put(name, value);
+    const sortKey = this.#layout.sortKeyOf(value);
+    if (sortKey !== undefined) this.byValue.put(name, sortKey);
     return before;
   }
 
@@ -161,8 +169,8 @@ export class PagedStore implements ElementStore {
 
   #onRemoved(name: string, value: PageValue): void {
     this.textBytes -= name.length + value.length;
-    if (typeof value === 'string' && this.#layout.isSortedByValue(value))
-      this.byValue.remove(name, value);
+    const sortKey = this.#layout.sortKeyOf(typeof value === 'string' ? value : value.preview);
+    if (sortKey !== undefined) this.byValue.remove(name, sortKey);
   }
 
   #resolve(name: string, value: PageValue | undefined): string | undefined {

@@ -1,5 +1,7 @@
 /** The elements of a small collection: a map in insertion order, and sorted arrays built on demand. */
+
 import type { ElementPage, ElementStore } from './element-store.ts';
+import { fieldExpiryOf } from './hash-fields.ts';
 import {
   type Element,
   type ElementOrder,
@@ -26,6 +28,7 @@ export class SmallStore implements ElementStore {
   #isOutOfOrder = false;
   #nameIndex: SortedArray | undefined;
   #valueIndex: SortedArray | undefined;
+  #expiryIndex: SortedArray | undefined;
 
   constructor(seed: number) {
     this.#seed = seed;
@@ -42,6 +45,10 @@ export class SmallStore implements ElementStore {
 
   get primary(): RankIndex {
     return this.#valueIndex ?? this.ranked('name');
+  }
+
+  get expiring(): RankIndex | undefined {
+    return this.#expiryIndex?.size === 0 ? undefined : this.#expiryIndex;
   }
 
   has(name: string): boolean {
@@ -65,9 +72,9 @@ export class SmallStore implements ElementStore {
     }
     const before = element.value;
     this.textBytes += value.length - before.length;
-    this.#valueIndex?.remove(element);
+    this.#unindexValue(element);
     element.value = value;
-    this.#valueIndex?.add(element);
+    this.#indexValue(element);
     return before;
   }
 
@@ -75,7 +82,19 @@ export class SmallStore implements ElementStore {
     this.#byName.set(element.name, element);
     this.textBytes += element.name.length + element.value.length;
     this.#nameIndex?.add(element);
+    this.#indexValue(element);
+  }
+
+  #indexValue(element: Element): void {
     this.#valueIndex?.add(element);
+    if (fieldExpiryOf(element.value) === 0) return;
+    this.#expiryIndex ??= new SortedArray(isValueBefore, []);
+    this.#expiryIndex.add(element);
+  }
+
+  #unindexValue(element: Element): void {
+    this.#valueIndex?.remove(element);
+    if (fieldExpiryOf(element.value) !== 0) this.#expiryIndex?.remove(element);
   }
 
   remove(name: string): void {
@@ -88,7 +107,7 @@ export class SmallStore implements ElementStore {
     this.#byName.delete(name);
     this.textBytes -= name.length + element.value.length;
     this.#nameIndex?.remove(element);
-    this.#valueIndex?.remove(element);
+    this.#unindexValue(element);
     return element;
   }
 

@@ -13,6 +13,8 @@ export interface DeniedAccess {
 export interface DenialEntry extends DeniedAccess {
   readonly count: number;
   readonly atMs: number;
+  readonly id: number;
+  readonly createdAtMs: number;
 }
 
 /**
@@ -24,6 +26,7 @@ const maxGroupingEntries = 10;
 
 export class DenialLog {
   #entries: readonly DenialEntry[] = [];
+  #nextId = 0;
 
   /** The log entries, newest first. */
   get entries(): readonly DenialEntry[] {
@@ -36,7 +39,8 @@ export class DenialLog {
       .find((entry) => atMs - entry.atMs <= groupingWindowMs && isSame(entry, denial));
     const others = this.#entries.filter((entry) => entry !== existing);
     const count = 1 + (existing?.count ?? 0);
-    this.#entries = [{ ...denial, count, atMs }, ...others].slice(0, maxEntries);
+    const { id, createdAtMs } = existing ?? { id: this.#nextId++, createdAtMs: atMs };
+    this.#entries = [{ ...denial, count, atMs, id, createdAtMs }, ...others].slice(0, maxEntries);
   }
 
   reset(): void {

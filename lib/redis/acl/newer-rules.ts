@@ -1,7 +1,7 @@
 /**
- * ACL rules for commands and categories that Redis 7.2 to 8.8, Valkey 9.1 and their bundled modules
+ * ACL rules for commands and categories that Redis 8, Valkey 9.1 and their bundled modules
  * have and this server lacks. They have no effect, but are written back by ACL SAVE and CONFIG
- * REWRITE, so that `-hexpire` still holds on a server that implements the command.
+ * REWRITE, so that `-xnack` still holds on a server that implements the command.
  *
  * The names stay out of the catalogue: a user who never mentions them must keep a description that
  * Redis 7.0 and older ring members can parse. Other unknown names remain errors, to catch typos.
@@ -24,18 +24,13 @@ const commandsByCategories: { readonly [categories: string]: string } = {
   'keyspace write slow dangerous': 'trimslots',
   'read array fast': 'arcount arget arlen armget arnext',
   'read array slow': 'argetrange argrep arinfo arlastitems arop arscan',
-  'read hash fast': 'hexpiretime hpexpiretime hpttl httl',
-  'read string fast': 'digest',
-  slow: 'cluster|myshardid cluster|slot-stats commandlog commandlog|help hotkeys hotkeys|help',
-  'slow blocking connection': 'waitaof',
+  slow: 'cluster|slot-stats commandlog commandlog|help hotkeys hotkeys|help',
   'slow connection': 'client|capa client|import-source',
   'slow scripting': 'script|show',
   'write array fast': 'ardel arinsert armset arseek arset',
   'write array slow': 'ardelrange arring',
-  'write hash fast': 'hexpire hexpireat hgetdel hgetex hpersist hpexpire hpexpireat hsetex',
-  'write stream fast': 'xackdel xcfgset xdelex xidmprecord xnack',
-  'write string fast': 'delex delifeq increx',
-  'write string slow': 'msetex',
+  'write stream fast': 'xcfgset xidmprecord xnack',
+  'write string fast': 'increx',
 };
 
 const commands: ReadonlyMap<string, readonly string[]> = new Map(

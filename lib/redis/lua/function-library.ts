@@ -1,4 +1,5 @@
 /** Implements function libraries for FUNCTION LOAD. The interface is in `host.ts`. */
+
 import { RedisError } from '../../base/errors.ts';
 import { type CompiledLua, compileLua } from './compiler/compile.ts';
 import { createLuaGlobals, createReadOnlyTable, createStrictTable } from './globals.ts';
@@ -13,7 +14,7 @@ import {
 import { loadTimeRedisLibrary, raiseRedisError, redisLibrary } from './redis-library.ts';
 import { decodeLuaString } from './replies.ts';
 import { formatLuaError, runLuaChunk, toLuaStrings } from './run.ts';
-import { openScriptSession } from './session.ts';
+import { openScriptSession, withVersionConstants } from './session.ts';
 import { functionNamePattern, invalidNameMessage, parseLibraryShebang } from './shebang.ts';
 import { LuaSyntaxError } from './syntax/lexer.ts';
 import { failCall, toLuaError } from './values/errors.ts';
@@ -145,22 +146,26 @@ function hideWhileLoading(name: string, value: LuaValue): LuaValue {
 }
 
 const globals = createLuaGlobals({
-  redis: createReadOnlyTable({
-    ...Object.fromEntries(
-      Object.entries(redisLibrary).map(([name, value]) => [name, hideWhileLoading(name, value)]),
-    ),
-    register_function: registerFunction,
-  }),
+  redis: withVersionConstants(
+    createReadOnlyTable({
+      ...Object.fromEntries(
+        Object.entries(redisLibrary).map(([name, value]) => [name, hideWhileLoading(name, value)]),
+      ),
+      register_function: registerFunction,
+    }),
+  ),
 });
 
 /** The only globals visible to a library's top-level code. */
 const loadingGlobals = createStrictTable({
-  redis: createStrictTable({
-    ...loadTimeRedisLibrary,
-    log: (...args: LuaValue[]) =>
-      targetName === undefined ? loadTimeRedisLibrary.log(...args) : none,
-    register_function: registerFunction,
-  }),
+  redis: withVersionConstants(
+    createStrictTable({
+      ...loadTimeRedisLibrary,
+      log: (...args: LuaValue[]) =>
+        targetName === undefined ? loadTimeRedisLibrary.log(...args) : none,
+      register_function: registerFunction,
+    }),
+  ),
 });
 
 /**

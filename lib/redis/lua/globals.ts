@@ -1,4 +1,5 @@
 /** Builds the read-only global environment for scripts. */
+
 import { markSingleResult } from './compiler/constants.ts';
 import { base } from './library/base.ts';
 import { bitLibrary } from './library/bit.ts';
@@ -11,6 +12,7 @@ import { text } from './library/string.ts';
 import { structLibrary } from './library/struct.ts';
 import { table } from './library/table.ts';
 import { redisLibrary } from './redis-library.ts';
+import { withVersionConstants } from './session.ts';
 import { stringMetatable } from './values/call.ts';
 import { raiseLuaError } from './values/errors.ts';
 import { isStringLike, toLuaString } from './values/numbers.ts';
@@ -56,7 +58,7 @@ const libraries: Entries = {
   coroutine: createReadOnlyTable(coroutineLibrary),
   cmsgpack: createReadOnlyTable(cmsgpackLibrary),
   math: createReadOnlyTable(mathLibrary),
-  redis: createReadOnlyTable(redisLibrary),
+  redis: withVersionConstants(createReadOnlyTable(redisLibrary)),
   string: strings,
   struct: createReadOnlyTable(structLibrary),
   table: createReadOnlyTable(table),

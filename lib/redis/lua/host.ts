@@ -10,6 +10,8 @@
  * can therefore throw from `call`, fetch the data, and rerun the script from the start.
  */
 
+import type { RedisVersion } from '../version.ts';
+
 /** The result of `call`, which can be any `Reply`. */
 export type CommandReply =
   | number
@@ -58,6 +60,8 @@ export interface ScriptRun {
    * read at most once.
    */
   readonly seed: number;
+  /** Defaults to Redis 7.0. */
+  readonly version?: RedisVersion;
   /**
    * Executes a command; `args` is never empty. Errors that the script should be able to catch must
    * be returned as 'error' replies, whose text is passed on verbatim. The host may retain the

@@ -1,10 +1,11 @@
 /** The `redis` library that scripts use to call commands. */
-import { formatDouble } from '../../base/double-text.ts';
+
+import { redis70 } from '../version.ts';
 import { markSingleResult } from './compiler/constants.ts';
 import type { CommandReply } from './host.ts';
 import { stringArgument } from './library/arguments.ts';
 import { decodeLuaString, replyToLuaValue, singleFieldTable } from './replies.ts';
-import { currentScriptSession } from './session.ts';
+import { currentRedisVersion, currentScriptSession } from './session.ts';
 import { sha1 } from './sha1.ts';
 import { failMemory } from './values/errors.ts';
 import { luaStringToBytes, luaStringToCachedBytes } from './values/latin1.ts';
@@ -27,7 +28,7 @@ function argumentText(value: LuaValue): string {
   if (typeof value !== 'number') {
     return raiseRedisError('Lua redis lib command arguments must be strings or integers');
   }
-  return formatDouble(value);
+  return currentRedisVersion().formatDouble(value);
 }
 
 function commandArguments(args: readonly LuaValue[]): Buffer[] {
@@ -125,8 +126,8 @@ export const loadTimeRedisLibrary = {
   LOG_VERBOSE: 1,
   LOG_NOTICE: 2,
   LOG_WARNING: 3,
-  REDIS_VERSION: '7.0.15',
-  REDIS_VERSION_NUM: 0x07000f,
+  REDIS_VERSION: redis70.text,
+  REDIS_VERSION_NUM: redis70.number,
 };
 
 export const redisLibrary = {

@@ -1,9 +1,11 @@
 /** Converts command replies to Lua values, and Lua values to script replies. */
+
 import { isBytes } from '../../base/bytes.ts';
-import { formatDecimal, formatDouble } from '../../base/double-text.ts';
+import { formatDecimal } from '../../base/double-text.ts';
 import type { CommandReply, ScriptReply } from './host.ts';
 import { truncateAtNul } from './library/patterns.ts';
 import { replaceInSlices } from './library/replace-in-slices.ts';
+import { currentRedisVersion } from './session.ts';
 import { releaseStack, reserveStack } from './values/call.ts';
 import { bytesToLuaString, luaStringToBytes } from './values/latin1.ts';
 import { maxLuaStringBytes, spendFuel, spendFuelForBytes, spendOneFuel } from './values/machine.ts';
@@ -67,7 +69,9 @@ function kindToValue(reply: Tagged, protocol: 2 | 3): LuaValue {
       return protocol === 2 ? text : singleFieldTable('double', Number(text));
     }
     case 'double':
-      return protocol === 2 ? formatDouble(reply.value) : singleFieldTable('double', reply.value);
+      return protocol === 2
+        ? currentRedisVersion().formatDouble(reply.value)
+        : singleFieldTable('double', reply.value);
     case 'map':
       return mapToValue(reply.entries, protocol);
     case 'pairs':

@@ -11,7 +11,8 @@
  *   252 i64 ms, 253 i32 seconds         expiry time of the next key
  *   a type (dump.ts) | key | value
  *
- * Files are written in the Redis 7.0 format. See dump.ts for the versions that can be read.
+ * Files are written in the Redis 7.0 format, apart from hashes with expiring fields.
+ * See dump.ts for the versions that can be read.
  */
 
 import { CodecError } from '../../base/byte-reader.ts';
@@ -375,12 +376,12 @@ export class DumpFileReader {
   #step(reader: RdbReader, next: KeyContext): Step {
     if (this.#splitting !== undefined) return this.#readPiece(reader, next);
     const code = this.#buffer[reader.at] ?? 0;
-    const isSharedType = code <= maxSharedType || this.#version !== valkeyVersion;
-    if (this.#isLarge && isSharedType && canSplit(code)) {
+    const isValkey = this.#version === valkeyVersion;
+    if (this.#isLarge && canSplit(code, isValkey)) {
       reader.byte();
       this.#splitting = {
         key: Buffer.from(reader.string()),
-        splitter: new ValueSplitter(reader, code),
+        splitter: new ValueSplitter(reader, code, isValkey),
       };
       return { next };
     }

@@ -6,8 +6,9 @@
  * A FUNCTION DUMP payload contains the source of each library, preceded by a dedicated type code.
  *
  * Values are written in the simplest encoding of each type, which Redis 4 and later can read;
- * streams use the 7.0 encoding. All encodings of Redis 2.4 to 8.8 and Valkey up to 9.1 can be read,
- * except for modules, arrays and hash fields with an expiry. A malformed value raises a CodecError.
+ * streams use the 7.0 encoding, and hashes with expiring fields that of 7.4.
+ * All encodings of Redis 2.4 to 8.8 and Valkey up to 9.1 can be read,
+ * except for modules and arrays. A malformed value raises a CodecError.
  */
 
 import { type ByteReader, CodecError } from '../../base/byte-reader.ts';
@@ -15,21 +16,23 @@ import { mapKey } from '../../base/bytes.ts';
 import { noop } from '../../base/maybe-promise.ts';
 import { crc64Of } from './crc64.ts';
 import {
+  earliestExpiryOf,
+  expiringHashCode,
+  openExpiringTable,
   readExpiringListpack,
-  readExpiringTable,
-  readModuleName,
-  rejectArray,
-  rejectModuleValue,
-  skipKeyMetadata,
-} from './extensions.ts';
+  writeFields,
+} from './expiring-hashes.ts';
+import { readModuleName, rejectArray, rejectModuleValue, skipKeyMetadata } from './extensions.ts';
 import { readIntset, readListpack, readZiplist, readZipmap } from './packed-lists.ts';
 import { RdbReader } from './rdb-reader.ts';
 import { RdbWriter } from './rdb-writer.ts';
 import { readStream, writeStream } from './streams.ts';
-import type { RdbElements, RdbValue } from './value.ts';
+import type { RdbCollection, RdbElements, RdbField, RdbValue } from './value.ts';
 
 /** The RDB version that Redis 7.0 writes. */
 export const writtenRdbVersion = 10;
+/** The version of a payload that has expiring fields, which older servers then reject cleanly. */
+const fieldExpiryVersion = 12;
 /** The newest supported RDB versions. Valkey started its own numbering at 80. */
 const maxRedisVersion = 14;
 export const valkeyVersion = 80;
@@ -47,7 +50,7 @@ export class EmptyValueError extends CodecError {}
 
 /** Encodes a value as a DUMP payload, calling `heartbeat` regularly. */
 export function encodeDump(value: RdbValue, heartbeat: () => void = noop): Buffer {
-  const writer = new RdbWriter().byte(codes[value.type]);
+  const writer = new RdbWriter();
   writer.heartbeat = heartbeat;
   writeValue(writer, value);
   return finishDump(writer);
@@ -61,27 +64,36 @@ export function encodeLibraryDump(sources: readonly Buffer[]): Buffer {
 
 /** Completes a DUMP payload by appending the version and checksum. */
 export function finishDump(writer: RdbWriter): Buffer {
-  writer.fill(2, (target, at) => target.writeUInt16LE(writtenRdbVersion, at));
-  const body = writer.finish();
+  const body = writer.fill(2, noop).finish();
+  const version = body[0] === expiringHashCode ? fieldExpiryVersion : writtenRdbVersion;
+  body.writeUInt16LE(version, body.length - 2);
   return Buffer.concat([body, crc64Of(body)]);
 }
 
-export function valueTypeCode(type: RdbValue['type']): number {
-  return codes[type];
+/** Writes the type and count of a collection. See `writeFields` for `earliestMs`. */
+export function writeCollectionHeader(
+  writer: RdbWriter,
+  type: RdbCollection['type'],
+  count: number,
+  earliestMs: number,
+): RdbWriter {
+  if (earliestMs === 0) return writer.byte(codes[type]).writeLength(count);
+  return writer.byte(expiringHashCode).timeMs(earliestMs).writeLength(count);
 }
 
 function writeValue(writer: RdbWriter, value: RdbValue): void {
-  if (value.type === 'string') writer.string(value.bytes);
-  else if (value.type === 'stream') writeStream(writer, value);
+  if (value.type === 'string') writer.byte(codes.string).string(value.bytes);
+  else if (value.type === 'stream') writeStream(writer.byte(codes.stream), value);
   else {
     const { length } =
       'items' in value ? value.items : 'fields' in value ? value.fields : value.members;
-    writeElements(writer.writeLength(length), value);
+    const earliestMs = value.type === 'hash' ? earliestExpiryOf(value.fields) : 0;
+    writeElements(writeCollectionHeader(writer, value.type, length, earliestMs), value, earliestMs);
   }
 }
 
 /** Writes the elements without their count. */
-export function writeElements(writer: RdbWriter, value: RdbElements): void {
+export function writeElements(writer: RdbWriter, value: RdbElements, earliestMs: number): void {
   switch (value.type) {
     case 'list':
       for (const item of value.items) writer.latin1String(item);
@@ -90,7 +102,7 @@ export function writeElements(writer: RdbWriter, value: RdbElements): void {
       for (const member of value.members) writer.latin1String(member);
       return;
     case 'hash':
-      for (const [name, text] of value.fields) writer.latin1String(name).latin1String(text);
+      writeFields(writer, value.fields, earliestMs);
       return;
     case 'sortedSet':
       for (const [member, score] of value.members) writer.latin1String(member).double(score);
@@ -154,7 +166,7 @@ export function decodeLibraryDump(bytes: Buffer): readonly Buffer[] {
 type Readers = { readonly [code: number]: (reader: RdbReader) => RdbValue };
 
 const valkeyReaders: Readers = {
-  22: (reader) => hash(reader, readExpiringTable(reader, true)),
+  22: (reader) => expiringTable(reader, 22, true),
 };
 
 const readers: Readers = {
@@ -182,10 +194,10 @@ const readers: Readers = {
   19: (reader) => ({ type: 'stream', ...readStream(reader, 2) }),
   20: (reader) => set(reader, readListpack(reader.string()).map(mapKey)),
   21: (reader) => ({ type: 'stream', ...readStream(reader, 3) }),
-  22: (reader) => hash(reader, readExpiringTable(reader, false)),
-  23: (reader) => hash(reader, readExpiringListpack(reader)),
-  24: (reader) => hash(reader, readExpiringTable(afterEarliestExpiry(reader), false)),
-  25: (reader) => hash(reader, readExpiringListpack(afterEarliestExpiry(reader))),
+  22: (reader) => expiringTable(reader, 22, false),
+  23: (reader) => hashOf(reader, readExpiringListpack(reader)),
+  24: (reader) => expiringTable(reader, expiringHashCode, false),
+  25: (reader) => hashOf(reader, readExpiringListpack(afterEarliestExpiry(reader))),
   26: (reader) => ({ type: 'stream', ...readStream(reader, 4) }),
   27: (reader) => ({ type: 'stream', ...readStream(reader, 5) }),
   28: rejectArray,
@@ -231,8 +243,19 @@ function set(reader: RdbReader, members: readonly string[]): RdbValue {
 }
 
 function hash(reader: RdbReader, flat: readonly string[]): RdbValue {
-  const fields = requireNonEmpty(reader, pairs(reader, flat));
-  const names = fields.map(([name]) => name);
+  return hashOf(reader, pairs(reader, flat));
+}
+
+function expiringTable(reader: RdbReader, code: number, isValkey: boolean): RdbValue {
+  const readField = openExpiringTable(reader, code, isValkey);
+  return hashOf(
+    reader,
+    Array.from({ length: reader.count() }, () => readField(reader)),
+  );
+}
+
+function hashOf(reader: RdbReader, fields: readonly RdbField[]): RdbValue {
+  const names = requireNonEmpty(reader, fields).map(([name]) => name);
   return { type: 'hash', fields: requireDistinct(reader, fields, names) };
 }
 

@@ -1,13 +1,11 @@
 /**
- * Parts of the RDB format that hold features this server lacks: module data, arrays and hash field
- * expiry. They are parsed just far enough to name them and to find the next key.
+ * Parts of the RDB format that hold features this server lacks: module data and arrays.
+ * They are parsed just far enough to name them and to find the next key.
  *
  *   module data   (opcode, value) ... | 0
  *   array         count | has cursor | [cursor] | (index, tag, value) ...
  */
 import { CodecError } from '../../base/byte-reader.ts';
-import { mapKey } from '../../base/bytes.ts';
-import { readListpack } from './packed-lists.ts';
 import type { RdbReader } from './rdb-reader.ts';
 
 /** A well-formed value that cannot be stored. The reader is positioned after it. */
@@ -19,8 +17,6 @@ export class UnsupportedValue extends CodecError {
     this.type = type;
   }
 }
-
-export const hashWithFieldExpiry = 'hash with field expiry';
 
 const nameAlphabet = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
 
@@ -72,30 +68,4 @@ export function rejectArray(reader: RdbReader): never {
     else reader.string();
   }
   throw new UnsupportedValue('array');
-}
-
-/**
- * Reads a hash table with an expiry time per field, as alternating names and values. A hash keeps
- * this encoding after its last expiry time is removed, and is then an ordinary hash.
- */
-export function readExpiringTable(reader: RdbReader, isValkey: boolean): readonly string[] {
-  const flat: string[] = [];
-  let expires = false;
-  for (let left = reader.count(); left > 0; left -= 1) {
-    if (!isValkey && reader.longLength() !== 0n) expires = true;
-    flat.push(reader.text(), reader.text());
-    if (isValkey && reader.instantMs() !== -1) expires = true;
-  }
-  if (expires) throw new UnsupportedValue(hashWithFieldExpiry);
-  return flat;
-}
-
-/** As `readExpiringTable`, for a listpack of (name, value, expiry time) triples. */
-export function readExpiringListpack(reader: RdbReader): readonly string[] {
-  const triples = readListpack(reader.string()).map(mapKey);
-  if (triples.length % 3 !== 0) throw reader.error('has an incomplete hash field');
-  if (triples.some((text, at) => at % 3 === 2 && text !== '0')) {
-    throw new UnsupportedValue(hashWithFieldExpiry);
-  }
-  return triples.filter((_, at) => at % 3 !== 2);
 }

@@ -2,7 +2,9 @@
  * Splits a large collection in an RDB file into a series of small ones, so that it can be loaded
  * without being in memory as a whole. The last piece of a stream has its groups and counters.
  */
-import { decodeDump, encodeDump, finishDump } from './dump.ts';
+
+import { decodeDump, encodeDump, finishDump, maxSharedType } from './dump.ts';
+import { type FieldReader, isExpiringTable, openExpiringTable } from './expiring-hashes.ts';
 import type { RdbReader } from './rdb-reader.ts';
 import { RdbWriter } from './rdb-writer.ts';
 import {
@@ -11,6 +13,7 @@ import {
   type StreamEncodingVersion,
   type StreamExtent,
 } from './streams.ts';
+import type { RdbField } from './value.ts';
 import { lowestEntryId, type RdbStream } from './value.ts';
 
 const pieceBytes = 256 * 1024;
@@ -38,7 +41,9 @@ const streamEncodings: { readonly [code: number]: StreamEncodingVersion } = {
   27: 5,
 };
 
-export function canSplit(code: number): boolean {
+export function canSplit(code: number, isValkey: boolean): boolean {
+  if (isExpiringTable(code, isValkey)) return true;
+  if (isValkey && code > maxSharedType) return false;
   return code in itemSkippers || code in streamEncodings;
 }
 
@@ -51,13 +56,16 @@ export interface ValuePiece {
 
 export class ValueSplitter {
   readonly #code: number;
+  readonly #readField: FieldReader | undefined;
   #itemsLeft: number;
   #isFirst = true;
   #extent: StreamExtent = { length: 0, firstId: undefined, topId: lowestEntryId };
 
   /** `reader` must be at the start of a value for which `canSplit` is true. */
-  constructor(reader: RdbReader, code: number) {
+  constructor(reader: RdbReader, code: number, isValkey: boolean) {
     this.#code = code;
+    if (isExpiringTable(code, isValkey))
+      this.#readField = openExpiringTable(reader, code, isValkey);
     this.#itemsLeft = reader.length();
   }
 
@@ -73,6 +81,7 @@ export class ValueSplitter {
   }
 
   #readItems(reader: RdbReader): Buffer {
+    if (this.#readField !== undefined) return this.#readFields(reader, this.#readField);
     const code = this.#code;
     const start = reader.at;
     const maxItems = Math.min(
@@ -89,6 +98,16 @@ export class ValueSplitter {
     decodeDump(piece);
     this.#itemsLeft -= count;
     return piece;
+  }
+
+  #readFields(reader: RdbReader, readField: FieldReader): Buffer {
+    const fields: RdbField[] = [];
+    const start = reader.at;
+    const maxFields = Math.min(this.#itemsLeft, maxPieceItems);
+    while (fields.length < maxFields && reader.at - start < pieceBytes)
+      fields.push(readField(reader));
+    this.#itemsLeft -= fields.length;
+    return encodeDump({ type: 'hash', fields });
   }
 
   #readStream(reader: RdbReader, encoding: StreamEncodingVersion): Buffer {

@@ -15,8 +15,11 @@ export type RdbCollection = RdbElements | ({ readonly type: 'stream' } & RdbStre
 export type RdbElements =
   | { readonly type: 'list'; readonly items: readonly string[] }
   | { readonly type: 'set'; readonly members: readonly string[] }
-  | { readonly type: 'hash'; readonly fields: readonly (readonly [string, string])[] }
+  | { readonly type: 'hash'; readonly fields: readonly RdbField[] }
   | { readonly type: 'sortedSet'; readonly members: readonly (readonly [string, number])[] };
+
+/** The expiry time, in Unix milliseconds, is omitted if the field has none. */
+export type RdbField = readonly [name: string, value: string, expireAtMs?: number];
 
 /**
  * A stream ID as 16 big-endian bytes (milliseconds, then sequence number), so string order matches

@@ -23,9 +23,10 @@ import {
   view,
   writeLatin1,
 } from '../../base/bytes.ts';
-import { formatDecimal, formatDouble } from '../../base/double-text.ts';
+import { formatDecimal } from '../../base/double-text.ts';
 import { heartbeatMinItems } from '../../base/heartbeat-thresholds.ts';
 import { noop } from '../../base/maybe-promise.ts';
+import { type RedisVersion, redis70 } from '../version.ts';
 import { type AggregateHeader, Bulk, type MapReply, ok, queued, type Reply } from './reply.ts';
 import { Backlog, BackloggedReply } from './reply-backlog.ts';
 import { decodeReply } from './reply-codec.ts';
@@ -81,10 +82,12 @@ export class OutputPages {
   /** Offset of the first free byte in `page`. */
   offset = 0;
   readonly heartbeat: () => void;
+  readonly version: () => RedisVersion;
 
   /** `heartbeat` is called for each item of a long reply. */
-  constructor(heartbeat: () => void = noop) {
+  constructor(heartbeat: () => void = noop, version: () => RedisVersion = () => redis70) {
     this.heartbeat = heartbeat;
+    this.version = version;
   }
 
   nextPage(minBytes: number): void {
@@ -271,7 +274,10 @@ export class ReplyWriter {
         else this.#bulk(Buffer.from(reply.text));
         break;
       case 'double':
-        this.#double(Number.isNaN(reply.value) ? 'nan' : formatDouble(reply.value), protocol);
+        this.#double(
+          Number.isNaN(reply.value) ? 'nan' : this.#pages.version().formatDouble(reply.value),
+          protocol,
+        );
         break;
       case 'decimal':
         this.#double(formatDecimal(reply.value), protocol);

@@ -191,6 +191,11 @@ export class KeyElements {
     return this.#elements()?.textBytes ?? 0;
   }
 
+  /** See `Elements.expiring`. */
+  get expiring(): RankIndex | undefined {
+    return this.#elements()?.expiring;
+  }
+
   get isPaged(): boolean {
     return this.#elements()?.paged !== undefined;
   }
@@ -422,7 +427,7 @@ export class KeyElements {
       return;
     }
     if (owners === undefined || maySupersedeAllElements(this.#meta, owners, 1)) {
-      this.#clear();
+      this.clear();
       return;
     }
     const otherType =
@@ -516,7 +521,7 @@ export class KeyElements {
       };
     });
     const { expireAtMs, isNew } = this;
-    this.#clear();
+    this.clear();
     const isFilled = this.fill(snapshotId, copy.elements.destination.into, expireAtMs);
     this.#isNew = isNew;
     if (!isFilled) return false;
@@ -607,7 +612,7 @@ export class KeyElements {
   }
 
   /** Deletes the key, and with it all elements, in a single write. */
-  #clear(): void {
+  clear(): void {
     this.#changes.deleteKey(this.#key.db, this.#key.key);
   }
 
@@ -624,7 +629,7 @@ export class KeyElements {
     const areMost = length > keptCount + spare && owners?.areAllUp(this.#meta.recordKey) !== false;
     if (!(areAll || areMost) || !maySupersedeAllElements(this.#meta, owners, length)) {
       for (const { name } of removed) this.delete(name);
-    } else if (areAll) this.#clear();
+    } else if (areAll) this.clear();
     else this.keepAllBut(new NameSelection(removed.map(({ name }) => name)));
   }
 
@@ -645,7 +650,7 @@ export class KeyElements {
       kept.push(...batch);
     }
     const { expireAtMs, isNew } = this;
-    this.#clear();
+    this.clear();
     if (kept.length > 0) this.#startGeneration(expireAtMs);
     for (const { name, value } of kept) this.set(name, value);
     this.#isNew = isNew;

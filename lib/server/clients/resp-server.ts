@@ -13,6 +13,7 @@ import type { Socket } from 'node:net';
 import type { System, Timer } from '../../base/runtime/interfaces.ts';
 import { listenOnAll } from '../../base/runtime/listening.ts';
 import type { Dispatch } from '../../commands/core/dispatch.ts';
+import { redisVersionOf } from '../../commands/protocol/redis-version.ts';
 import { Session } from '../../commands/session/session.ts';
 import type { UserRegistry } from '../../commands/session/users.ts';
 import type { Settings } from '../../commands/settings/settings.ts';
@@ -104,7 +105,10 @@ export class RespServer {
       registry: deps.registry,
       system: deps.system,
       limits: new ClientLimits(deps.settings),
-      pages: new OutputPages(() => dispatch.heartbeat()),
+      pages: new OutputPages(
+        () => dispatch.heartbeat(),
+        () => redisVersionOf(deps),
+      ),
       scheduler: new ConnectionScheduler(deps.system),
       wake: (connection) => this.#wake(connection),
       expectReplies: () => this.#scheduleService(),

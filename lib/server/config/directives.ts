@@ -7,6 +7,7 @@
 
 import { backupDirectives } from './backup-directives.ts';
 import { clusterDirectives } from './cluster-directives.ts';
+import { evictionDirectives } from './eviction-directives.ts';
 import { importDirectives } from './import-directives.ts';
 import { renameCommandValue } from './rename-command.ts';
 import { sentinelDirectives } from './sentinel-directives.ts';
@@ -237,6 +238,15 @@ export const directives: readonly SupportedDirective[] = [
     summary:
       'Memory for cached records, including the storage engine. Collections in use may ' +
       'take an additional 50%, plus one collection that exceeds that budget.',
+  },
+  ...evictionDirectives,
+  {
+    name: 'redis-version',
+    default: '7.0',
+    ...choice('7.0', '7.4'),
+    mutable: true,
+    summary:
+      'The Redis version that is announced, and whose replies are used where the two differ.',
   },
   {
     name: 'proto-max-bulk-len',

@@ -9,7 +9,6 @@
  */
 
 import {
-  choice,
   type Directive,
   type DirectiveValueType,
   integer,
@@ -52,13 +51,18 @@ export const encodingDirectives: readonly Directive[] = [
   ...defineDirectives(count, {
     'hash-max-listpack-entries hash-max-ziplist-entries': '512',
     'set-max-intset-entries': '512',
+    'set-max-listpack-entries': '128',
     'stream-node-max-entries': '100',
     'zset-max-listpack-entries zset-max-ziplist-entries': '128',
   }),
   ...defineDirectives(bytes, {
     'hash-max-listpack-value hash-max-ziplist-value': '64',
     'hll-sparse-max-bytes': '3000',
+    'set-max-listpack-value': '64',
     'zset-max-listpack-value zset-max-ziplist-value': '64',
+  }),
+  ...defineDirectives(integer(-5, Number.MAX_SAFE_INTEGER), {
+    'list-max-listpack-size list-max-ziplist-size': '-2',
   }),
 ];
 
@@ -137,8 +141,6 @@ export const ignoredDirectives: readonly Directive[] = [
     'commandlog-request-larger-than': '1048576',
     hz: '10',
     'io-threads': '1',
-    'lfu-decay-time': '1',
-    'lfu-log-factor': '10',
     'list-compress-depth': '0',
     'list-max-ziplist-entries': '512',
     'list-max-ziplist-value': '64',
@@ -147,7 +149,6 @@ export const ignoredDirectives: readonly Directive[] = [
     'max-new-connections-per-cycle': '10',
     'max-new-tls-connections-per-cycle': '1',
     'maxmemory-eviction-tenacity': '10',
-    'maxmemory-samples': '5',
     'min-clients-per-thread': '50',
     'min-replicas-max-lag min-slaves-max-lag': '10',
     'prefetch-batch-max-size': '16',
@@ -161,7 +162,6 @@ export const ignoredDirectives: readonly Directive[] = [
     'replica-priority slave-priority': '100',
     'replica-weighting-factor': '2',
     'server-threads': '1',
-    'set-max-listpack-entries': '128',
     'shutdown-timeout': '10',
     'stream-idmp-duration': '100',
     'stream-idmp-maxsize': '100',
@@ -169,9 +169,6 @@ export const ignoredDirectives: readonly Directive[] = [
     // Obsolete directive from an early version of Redynamo.
     'tombstone-grace-s': '86400',
     'watchdog-period': '0',
-  }),
-  ...defineDirectives(integer(-5, Number.MAX_SAFE_INTEGER), {
-    'list-max-listpack-size list-max-ziplist-size': '-2',
   }),
   ...defineDirectives(bytes, {
     'active-defrag-ignore-bytes': '104857600',
@@ -182,7 +179,6 @@ export const ignoredDirectives: readonly Directive[] = [
     'rdma-rx-size': '1048576',
     'repl-backlog-size': '1048576',
     'replica-full-sync-buffer-limit': '0',
-    'set-max-listpack-value': '64',
     'stream-node-max-bytes': '4096',
   }),
   ...defineDirectives(word, {
@@ -214,19 +210,6 @@ export const ignoredDirectives: readonly Directive[] = [
     'shutdown-on-sigint': 'default',
     'shutdown-on-sigterm': 'default',
   }),
-  ...defineDirectives(
-    choice(
-      'noeviction',
-      'allkeys-lru',
-      'allkeys-lfu',
-      'allkeys-random',
-      'volatile-lru',
-      'volatile-lfu',
-      'volatile-random',
-      'volatile-ttl',
-    ),
-    { 'maxmemory-policy': 'noeviction' },
-  ),
   { name: 'save', default: '', mutable: true, group: 2, ...words },
 ];
 
@@ -250,15 +233,6 @@ const multiMasterAdvice =
 const settable = { mutable: true } as const;
 
 export const unsupportedDirectives: readonly UnsupportedDirective[] = [
-  {
-    name: 'maxmemory',
-    default: '0',
-    ...settable,
-    ...bytes,
-    advice:
-      'data is stored on disk and never evicted; remove this directive and limit memory ' +
-      'with cache-bytes',
-  },
   {
     name: 'maxmemory-clients',
     default: '0',

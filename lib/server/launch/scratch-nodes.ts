@@ -127,6 +127,7 @@ export class ScratchNodes implements AofSupport {
     return createNode(config, {
       system,
       commands,
+      freezesExpiry: true,
       storage: createStorage(this.#path, system),
       transport: new PeerTransport(noSockets, system, peerTransportOptions(config)),
       clients,

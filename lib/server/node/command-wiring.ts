@@ -3,6 +3,7 @@
  * use (commands/core/deps.ts).
  */
 
+import { RedisError, StoreError } from '../../base/errors.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import type { WaitTracker } from '../../base/runtime/wait-tracker.ts';
 import { WeightedSemaphore } from '../../base/runtime/weighted-semaphore.ts';
@@ -10,7 +11,7 @@ import type { RingBootstrap } from '../../cluster/membership/ring-bootstrap.ts';
 import type { RingClock } from '../../cluster/membership/ring-clock.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import type { MasterElection } from '../../cluster/sentinel/master-election.ts';
-import type { Command } from '../../commands/core/command.ts';
+import type { Command, CommandContext } from '../../commands/core/command.ts';
 import type {
   RingChanges as Changes,
   CommandDeps,
@@ -25,14 +26,17 @@ import { withAofSupport } from '../../commands/dump/loading.ts';
 import type { BackupSchedule } from '../../commands/dump-files/backup-schedule.ts';
 import type { SaveManager } from '../../commands/dump-files/saves.ts';
 import { ValueTransfers } from '../../commands/dump-files/value-transfers.ts';
+import { removeExpiredFields } from '../../commands/hash/expired-fields.ts';
 import { keyEvents } from '../../commands/notifications/notifier.ts';
 import type { LibraryNameStore } from '../../commands/script-cache/function-cache.ts';
 import { createContextCodec } from '../../model/causal/context.ts';
 import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
+import type { MemoryLimit } from '../../replication/eviction/memory-limit.ts';
 import type { Transaction } from '../../replication/transactions/transaction.ts';
 import { parseDataKey } from '../../storage/engine/keys.ts';
 import type { Storage } from '../../storage/engine/storage.ts';
 import type { Store } from '../../storage/engine/store.ts';
+import type { RecordKey } from '../../storage/records/record-key.ts';
 import { parseRecordKey } from '../../storage/records/record-key.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { Sweeper } from '../../storage/replica/sweeper.ts';
@@ -54,6 +58,8 @@ const readOnly = {
   text: "READONLY You can't write against a read only replica.",
 } as const;
 
+const outOfMemory = "OOM command not allowed when used memory > 'maxmemory'.";
+
 type InfoSources = Parameters<typeof dynamoInfoFields>[0] &
   Parameters<typeof persistenceInfoFields>[0];
 
@@ -68,6 +74,7 @@ type Components = InfoSources & {
   readonly longWaits: WaitTracker;
   readonly replica: Replica;
   readonly sweeper: Sweeper;
+  readonly memory: MemoryLimit;
   readonly counts: OperationCounts;
   readonly backups: BackupSchedule | undefined;
   readonly election: MasterElection | undefined;
@@ -130,7 +137,31 @@ export function createDispatcher(
   sweeper.onProvisional = (meta) => {
     if (coordination.operations.coordinatesWithQuorum(meta)) sweeper.onInconsistent(meta);
   };
+  sweeper.fields.removeExpired = fieldRemover(components, dispatch.backgroundContext('expiry'));
   return dispatch;
+}
+
+function fieldRemover(
+  { coordination, sweeper }: Components,
+  call: CommandContext,
+): (meta: RecordKey) => Promise<boolean> {
+  return async (meta) => {
+    if (!coordination.operations.coordinatesWithQuorum(meta)) {
+      if (call.notifier.isActive) call.notifier.reportPossibleMiss('expiryLeftToOthers');
+      return false;
+    }
+    const { n, r, w } = call.coordinator.quorum(meta.db);
+    try {
+      const key = parseDataKey(meta.storageKey);
+      const { removed, hasMore } = await removeExpiredFields(call, key, Math.max(r, n - w + 1));
+      sweeper.fields.expiredFields += removed;
+      return hasMore;
+    } catch (error) {
+      // The index entries remain, so the sweeper tries again.
+      if (error instanceof RedisError || error instanceof StoreError) return false;
+      throw error;
+    }
+  };
 }
 
 function createCommandDeps(
@@ -139,12 +170,13 @@ function createCommandDeps(
   saves: SaveManager,
 ): CommandDeps {
   const { system, config, longWaits, topology, coordination, readiness, sweeper } = components;
-  const { counts, losses, ringClock, founding, imports } = components;
+  const { counts, losses, ringClock, founding, imports, memory } = components;
   const { operations, servingGuard } = coordination;
   return {
     system,
     settings: config,
     imports,
+    memory,
     keyspace: {
       transactions: operations.transactions,
       waits: operations.waits,
@@ -175,7 +207,11 @@ function createCommandDeps(
       announceWork: (items, bytes) => coordination.announceWork(items, bytes),
       refusal: () =>
         founding.refusal ?? servingGuard.current ?? (imports?.isActive ? readOnly : undefined),
-      diskFullError: coordination.fullDisks.refusal.bind(coordination.fullDisks),
+      noRoomError: (command, args, db, usesReserve) => {
+        const isLimited = memory.isActive && command.addsData && usesReserve !== true;
+        if (isLimited && memory.isFull(command.keysOf(args))) return outOfMemory;
+        return coordination.fullDisks.refusal(command, args, db, usesReserve);
+      },
       outage: () => readiness.outage,
       stalledSince: (sinceMs) => coordination.stalledSince(sinceMs),
     },
@@ -187,6 +223,11 @@ function createCommandDeps(
     },
     disk: {
       files: hostDeps.storage.files,
+      sync: () =>
+        components.store.sync().then(
+          () => true,
+          () => false,
+        ),
       saves,
       transfers: new ValueTransfers(components.system),
       libraryNames: components.libraryNames,
@@ -197,10 +238,15 @@ function createCommandDeps(
       dynamo: () => dynamoInfoFields(components, hostDeps.process().eventLoopDelayP99Ms),
       damagedRecords: () => components.store.corruptRecords + components.store.lostRecords,
       expiredKeys: () => sweeper.expiredKeys,
+      expiredFields: () => sweeper.fields.expiredFields,
+      evictedKeys: () => memory.evictor.evictedKeys,
+      dataBytes: () => memory.evictor.usedBytes,
       resetStatistics: () => {
         counts.reset();
         losses.reset();
         sweeper.expiredKeys = 0;
+        memory.evictor.evictedKeys = 0;
+        sweeper.fields.expiredFields = 0;
       },
     },
     server: {

@@ -48,6 +48,7 @@ import {
   type TreeFileDeps,
 } from '../../replication/antientropy/saved-trees.ts';
 import { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
+import { MemoryLimit } from '../../replication/eviction/memory-limit.ts';
 import type { Appendfsync } from '../../storage/engine/group-commit.ts';
 import { nodeMetadataKey } from '../../storage/engine/keys.ts';
 import type { OpenReport } from '../../storage/engine/startup-open.ts';
@@ -58,6 +59,7 @@ import {
   flushMetaName,
   reclaimedMetaName,
 } from '../../storage/records/flush-timestamps.ts';
+import { KeyLocator } from '../../storage/records/record-key.ts';
 import { CollectionDiscovery } from '../../storage/replica/collections/collection-discovery.ts';
 import { HintStore } from '../../storage/replica/hint-store.ts';
 import type { IndexLimits } from '../../storage/replica/indexes/index-manager.ts';
@@ -75,6 +77,7 @@ import { createDispatcher } from './command-wiring.ts';
 import { Coordination } from './coordination.ts';
 import { DataLossTracker } from './data-loss-tracker.ts';
 import { openDatabases, warnOfHiddenKeys } from './database-count.ts';
+import { startMemoryLimit } from './eviction-wiring.ts';
 import { loadLibraryNames } from './library-names.ts';
 import { createMetricsCollector } from './metrics-collector.ts';
 import { ringBootstrapOptions } from './peer-options.ts';
@@ -116,6 +119,7 @@ interface NodeComponents {
   readonly imports: LiveImport | undefined;
   readonly reporter: RingReporter;
   readonly converter: RowConverter;
+  readonly memory: MemoryLimit;
 }
 
 export interface NodeDeps {
@@ -131,6 +135,8 @@ export interface NodeDeps {
   readonly aof?: AofSupport;
   /** Opens the link of a live import. Without it, the node takes no part in imports. */
   readonly connectToSource?: ConnectToSource | undefined;
+  /** Keeps everything that has expired, because the node replays a log that may still use it. */
+  readonly freezesExpiry?: boolean;
   /** Replaces the standard sizes of collection pages. */
   readonly indexLimits?: IndexLimits | undefined;
   /** Replaces the standard command table. */
@@ -182,13 +188,17 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
   const counted = { filter, observer: trees, slotCounts, discovery: new CollectionDiscovery() };
   let rollBack = (): void => {};
   let reopened = (): void => {};
+  let checkSize = (): void => {};
   const store: Store = new Store(storage, system, {
     ...{ appendfsync: appendfsyncOf(config), salvages: config.flag('salvage') },
     lastTimestamp: () => clock.last,
     background,
     longWaits: deps.longWaits,
     startRecount: (snapshot) => startRecount(snapshot, { ...counted, isReady, store }),
-    beforeBatch: () => transport.flush(),
+    beforeBatch: () => {
+      checkSize();
+      transport.flush();
+    },
     onFence: () => rollBack(),
     onReopened: () => reopened(),
   });
@@ -261,7 +271,14 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
     backups,
     reporter,
     converter: new RowConverter(localComponents, coordination.members),
+    memory: new MemoryLimit({
+      ...localComponents,
+      ring: coordination.members,
+      databases,
+      locator: new KeyLocator(ringKey),
+    }),
   };
+  checkSize = () => components.memory.check();
   const dispatch = createDispatcher(components, deps, saves);
   assignClientIdRange(deps.clients, topology);
   const activity = createRingActivity(components, dispatch);
@@ -310,6 +327,7 @@ async function start(
     },
     dispatch,
   );
+  startMemoryLimit(components, dispatch.backgroundContext('eviction'));
   components.backups?.start((id) => backupChunks(dispatch.backgroundContext('backup'), id));
   await components.imports?.start(dispatch.backgroundContext('import'));
   components.reporter.phase = 'running';
@@ -334,6 +352,7 @@ function assignClientIdRange(clients: Clients, topology: Topology): void {
  */
 function withRingTime(deps: NodeDeps): NodeDeps & Pick<NodeComponents, 'ringClock' | 'longWaits'> {
   const ringClock = new RingClock(deps.system.clock);
+  if (deps.freezesExpiry === true) ringClock.expiryFrozenAtMs = 0;
   const system = { ...deps.system, clock: ringClock };
   return { ...deps, ringClock, system, longWaits: new WaitTracker(ringClock) };
 }
@@ -350,6 +369,7 @@ async function stop(components: NodeComponents, treeFiles: TreeFileDeps): Promis
     components.election?.stop(),
     components.backups?.stop(),
     components.imports?.stop(),
+    components.memory.stop(),
   ]);
   founding.stop();
   background.stop();

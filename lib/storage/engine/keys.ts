@@ -21,6 +21,7 @@
  *   e  atMs u48 | data key  cleanup index: a sibling expires at or after atMs
  *   f  atMs u48 | data key  cleanup index: the last live sibling expired at atMs
  *   g  atMs u48 | data key  cleanup index: the record was deleted at atMs
+ *   x  atMs u48 | data key  cleanup index: a hash field expires at atMs (field-expiry-index.ts)
  *
  * One sort order serves every access pattern: a point read, a SCAN by (slot, hash32), a Merkle tree
  * leaf and a partition are all key ranges. This order is part of the on-disk format and must never
@@ -57,9 +58,12 @@ export const keyFamilies = {
   meta: 0x6d,
   ordered: 0x6f,
   pop: 0x70,
+  fields: 0x78,
 } as const;
 
 export type CleanupIndexKind = 'expires' | 'expired' | 'deleted';
+/** The indexes that are ordered by time. */
+export type TimeIndexKind = CleanupIndexKind | 'fields';
 
 /** In a data key, the slot, hash32 and db are at fixed offsets after the family byte. */
 const dbOffset = 7;
@@ -247,6 +251,7 @@ const hashOffsets: ReadonlyMap<number, number> = new Map([
   [keyFamilies.expires, numberedBytes + 3],
   [keyFamilies.expired, numberedBytes + 3],
   [keyFamilies.deleted, numberedBytes + 3],
+  [keyFamilies.fields, numberedBytes + 3],
 ]);
 
 /** Distance from the keyed hash to the key length field. The database byte is between them. */
@@ -351,7 +356,7 @@ export function nodeMetadataKey(name: string): Buffer {
 }
 
 /** Builds the key of a cleanup index entry. These entries have empty values. */
-export function cleanupIndexKey(index: CleanupIndexKind, atMs: number, key: Buffer): Buffer {
+export function cleanupIndexKey(index: TimeIndexKind, atMs: number, key: Buffer): Buffer {
   return numberedKey(keyFamilies[index], atMs, key);
 }
 
@@ -369,7 +374,7 @@ export function cleanupIndexTime(bytes: Buffer): number {
 }
 
 /** Returns the key range of the cleanup index entries from `fromMs` to `untilMs`, inclusive. */
-export function cleanupIndexRange(index: CleanupIndexKind, untilMs: number, fromMs = 0): KeyRange {
+export function cleanupIndexRange(index: TimeIndexKind, untilMs: number, fromMs = 0): KeyRange {
   return {
     from: numberedKey(keyFamilies[index], fromMs, emptyBytes),
     to: numberedKey(keyFamilies[index], Math.min(untilMs + 1, maxU48), emptyBytes),

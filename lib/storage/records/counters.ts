@@ -1,6 +1,6 @@
 /**
  * Counters persisted with every batch (storage/engine/store.ts) so that DBSIZE never needs a scan:
- * live keys and keys with a TTL per database, dead records awaiting purge, and hints. Counter
+ * live keys, their size and keys with a TTL per database, dead records awaiting purge, and hints. Counter
  * indexes are stored on disk and must never change.
  */
 
@@ -20,6 +20,21 @@ export const hintBytesCounter = 1028;
 
 export const liveKeysCounter = (db: number): number => db * 2;
 export const expiringKeysCounter = (db: number): number => db * 2 + 1;
+/** The size of the live rows of keys and elements, including their storage keys. */
+export const liveBytesCounter = (db: number): number => 2048 + db;
+
+export function isLiveState(state: RecordState | undefined): boolean {
+  return state === 'live' || state === 'expiring' || state === 'provisional';
+}
+
+/** Returns what a row in this state adds to `liveBytesCounter`. */
+export function liveBytesOf(
+  key: Buffer,
+  row: Buffer | undefined,
+  state: RecordState | undefined,
+): number {
+  return row !== undefined && isLiveState(state) ? key.length + row.length : 0;
+}
 
 /**
  * Returns the counters that a record in this state increments. Shadowed and flushed (undefined)
@@ -64,9 +79,12 @@ export function counterChanges(
   db: number,
   before: RecordState | undefined,
   after: RecordState | undefined,
+  addedBytes: number,
 ): readonly CounterChange[] {
-  if (before === after) return none;
+  const size = addedBytes === 0 ? none : [{ index: liveBytesCounter(db), add: addedBytes }];
+  if (before === after) return size;
   return [
+    ...size,
     ...countersForState(db, before).map((index) => ({ index, add: -1 })),
     ...countersForState(db, after).map((index) => ({ index, add: 1 })),
   ];

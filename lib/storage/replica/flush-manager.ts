@@ -3,6 +3,7 @@
  * before it is stored, so that no reader sees flushed values. It is rolled back if its commit
  * fails.
  */
+
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import type { HybridClock, Timestamp } from '../../model/causal/hybrid-clock.ts';
@@ -13,7 +14,7 @@ import {
   readNodeMetadata,
 } from '../engine/node-metadata.ts';
 import type { Store } from '../engine/store.ts';
-import { expiringKeysCounter, liveKeysCounter } from '../records/counters.ts';
+import { expiringKeysCounter, liveBytesCounter, liveKeysCounter } from '../records/counters.ts';
 import { FlushTimestamps, flushMetaName, maxDatabases } from '../records/flush-timestamps.ts';
 import type { RecordObserver } from './rows/record-observer.ts';
 import { clusterDatabase, type SlotCounts } from './rows/slot-counts.ts';
@@ -85,6 +86,7 @@ export class FlushManager {
     this.#options.onFlush();
     const resets = raised.flatMap((db) => [
       { index: liveKeysCounter(db), reset: true } as const,
+      { index: liveBytesCounter(db), reset: true } as const,
       { index: expiringKeysCounter(db), reset: true } as const,
     ]);
     const rows = encodeFlushTimestampRows(timestamps, this.#system);

@@ -5,6 +5,7 @@
 
 import { emptyBytes } from '../../base/bytes.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
+import { noop } from '../../base/maybe-promise.ts';
 import { expiryTimeMs } from '../../base/runtime/expiry-time.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import type { HybridClock } from '../../model/causal/hybrid-clock.ts';
@@ -13,8 +14,14 @@ import { emptyVersionVector } from '../../model/causal/version-vector.ts';
 import type { StoreChange } from '../engine/batch-row.ts';
 import { type ActorAllocator, ElementActorAllocator } from '../records/actor-allocator.ts';
 import { addCleanupIndexChanges } from '../records/cleanup-index.ts';
-import { countedElementState, countedRecordState, counterChanges } from '../records/counters.ts';
+import {
+  countedElementState,
+  countedRecordState,
+  counterChanges,
+  liveBytesOf,
+} from '../records/counters.ts';
 import { CurrentRow, type DotSource } from '../records/current-record.ts';
+import { addFieldIndexChanges } from '../records/field-expiry-index.ts';
 import type { FlushTimestamps } from '../records/flush-timestamps.ts';
 import { storedCollectionKind } from '../records/meta-row.ts';
 import type { RecordKey } from '../records/record-key.ts';
@@ -44,6 +51,8 @@ export interface RecordWriterOptions {
 
 export class RecordWriter {
   readonly purgedKeys = new PurgedKeyTimestamps();
+  /** Called with the time of each new entry in the index of hash fields. */
+  onFieldExpiry: (atMs: number) => void = noop;
   readonly #options: RecordWriterOptions;
   readonly #elements: ElementTracker;
   readonly #dotSource: DotSource;
@@ -109,14 +118,17 @@ export class RecordWriter {
     const { storageKey } = recordKey;
     const changes: StoreChange[] = [{ key: storageKey, row, previous }];
     addCleanupIndexChanges(changes, storageKey, previous && readRecordStatus(previous), next);
-    if (!recordKey.isElement)
+    if (recordKey.isElement)
+      this.onFieldExpiry(addFieldIndexChanges(changes, storageKey, previous, row));
+    else
       this.#options.keyLists.onWrite(changes, recordKey, previous === undefined, row === undefined);
     const flushTimestamp = this.#options.flushed().of(recordKey.db);
     const before = previous && countedRecordState(previous, flushTimestamp, this.#winner);
     const after = row && countedRecordState(row, flushTimestamp, this.#winner);
+    const bytes = liveBytesOf(storageKey, row, after) - liveBytesOf(storageKey, previous, before);
     const counters = recordKey.isElement
-      ? counterChanges(recordKey.db, countedElementState(before), countedElementState(after))
-      : counterChanges(recordKey.db, before, after);
+      ? counterChanges(recordKey.db, countedElementState(before), countedElementState(after), bytes)
+      : counterChanges(recordKey.db, before, after, bytes);
     if (row === undefined && previous !== undefined && !recordKey.isElement) {
       this.purgedKeys.record(recordKey, maxTimestampInRow(previous));
     }

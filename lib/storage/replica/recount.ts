@@ -2,6 +2,7 @@
  * Recomputes the counters during the background integrity scan, from every data and hint row in a
  * storage snapshot and the flush timestamps of the same snapshot.
  */
+
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { newWinnerView } from '../../model/causal/record-codec.ts';
 import type { RecountVisitor } from '../engine/background-scan.ts';
@@ -16,6 +17,8 @@ import {
   countersForState,
   countHint,
   countHintRow,
+  liveBytesCounter,
+  liveBytesOf,
 } from '../records/counters.ts';
 import { FlushTimestamps, flushMetaName } from '../records/flush-timestamps.ts';
 import { parseRecordKey } from '../records/record-key.ts';
@@ -62,6 +65,7 @@ export async function startRecount(
       const counted = countedRecordState(row, flushTimestamps.of(recordKey.db), view);
       const state = recordKey.isElement ? countedElementState(counted) : counted;
       for (const index of countersForState(recordKey.db, state)) count(index, 1);
+      count(liveBytesCounter(recordKey.db), liveBytesOf(key, row, counted));
       observer.found(recordKey, key, row, flushTimestamps.of(recordKey.db));
       if (recordKey.db === clusterDatabase) slotCounts?.found(recordKey.slot, state);
     }

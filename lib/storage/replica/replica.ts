@@ -423,6 +423,11 @@ export class Replica {
     this.#flushes.reload();
   }
 
+  /** See `RecordWriter.onFieldExpiry`. */
+  onFieldExpiry(listener: (atMs: number) => void): void {
+    this.#writer.onFieldExpiry = listener;
+  }
+
   /** Last write timestamps of purged keys. */
   get purgedKeys(): PurgedKeyTimestamps {
     return this.#writer.purgedKeys;

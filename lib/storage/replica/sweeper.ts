@@ -21,6 +21,7 @@ import { isDeadRow, type StoredRecord } from '../records/stored-record.ts';
 import { processCleanupEntry } from './cleanup-entry.ts';
 import { CleanupIndexReader, forEachKeyPage } from './cleanup-index-reader.ts';
 import { DeadElementCleaner } from './dead-element-cleaner.ts';
+import { FieldSweeper } from './field-sweeper.ts';
 import { removeFlushedRecords } from './flushed-records.ts';
 import type { MaintenanceAction } from './record-maintenance.ts';
 import type { Replica } from './replica.ts';
@@ -50,6 +51,7 @@ export class Sweeper {
   readonly #options: SweeperOptions;
   readonly #due: { readonly [Name in CleanupIndexKind]: CleanupIndexReader };
   readonly deadElements: DeadElementCleaner;
+  readonly fields: FieldSweeper;
   #reclaimed: FlushTimestamps;
   #timer: Timer | undefined;
   #expiring: Promise<void> | undefined;
@@ -78,6 +80,7 @@ export class Sweeper {
     this.#system = system;
     this.#options = options;
     this.deadElements = new DeadElementCleaner(replica, store, system, options.isSingleNode);
+    this.fields = new FieldSweeper(replica, store, system);
     this.#due = {
       expires: new CleanupIndexReader(store, 'expires', rescanMs),
       expired: new CleanupIndexReader(store, 'expired', rescanMs),
@@ -89,6 +92,7 @@ export class Sweeper {
   /** Starts sweeping. `reclaimed` holds the flushes whose records have already been deleted. */
   start(reclaimed: FlushTimestamps): void {
     this.#reclaimed = reclaimed;
+    this.fields.start();
     // Run expiry independently: clients wait for its notifications, while cleaning up a flush or a
     // large list can take minutes.
     this.#timer = this.#system.timers.every(periodMs, () => {
@@ -108,7 +112,13 @@ export class Sweeper {
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#timer?.cancel();
-    await Promise.all([this.#expiring, this.#cleaning, this.#reclaiming, this.deadElements.stop()]);
+    await Promise.all([
+      this.#expiring,
+      this.#cleaning,
+      this.#reclaiming,
+      this.deadElements.stop(),
+      this.fields.stop(),
+    ]);
   }
 
   /** Runs `work` and only logs storage errors. Its index entries remain, so it is retried later. */

@@ -285,7 +285,7 @@ for (const late of [false, true]) {
       ]);
       expect(await harness.run('object', 'freq', 'a')).to.match(new RegExp(`^${noFrequency}`));
       harness.node.settings.set([['maxmemory-policy', 'allkeys-lfu']]);
-      expect(await harness.run('object', 'freq', 'a')).to.match(/no key is ever evicted/);
+      expect(await harness.run('object', 'freq', 'a')).to.equal(5);
       await harness.run('set', 'a', 'x'.repeat(44));
       expect(await harness.run('object', 'encoding', 'a')).to.equal('embstr');
       await harness.run('set', 'a', 'x'.repeat(45));

@@ -47,7 +47,8 @@ describe('COMMAND INFO', () => {
     const [name = ''] = line.split(';');
     it(`describes ${name} exactly as Redis 7.0.15 does`, () => {
       const [row] = frame.runSync(session, `command info ${name}`) as unknown[];
-      expect(rowText(row)).to.equal(line);
+      // WITHSCORE has changed the arity of these two.
+      expect(rowText(row)).to.equal(line.replace(/^(z(?:rev)?rank); 3/, '$1; -3'));
     });
   }
 
@@ -104,7 +105,7 @@ describe('COMMAND', () => {
 
   it('LIST filters by pattern, category and module', () => {
     const list = (filter: string): unknown => frame.runSync(session, `command list ${filter}`);
-    expect(list('filterby pattern mset*')).to.deep.equal(['mset', 'msetnx']);
+    expect(list('filterby pattern mset*')).to.deep.equal(['mset', 'msetnx', 'msetex']);
     expect(list('FILTERBY ACLCAT transaction')).to.have.members([
       'multi',
       'exec',

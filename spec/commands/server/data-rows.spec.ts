@@ -83,7 +83,9 @@ function rowText(name: string, { group, since, arity, keys, flags }: Command): s
 }
 
 describe('command table entries for strings, bitmaps and keys', () => {
-  const rows = [...stringCommands, ...bitmapCommands, ...keyCommands];
+  const rows = [...stringCommands, ...bitmapCommands, ...keyCommands].filter(
+    ({ since }) => since < '7.2',
+  );
 
   it('matches the group, version, arity, key positions and flags that Redis reports', () => {
     const ours = rows.flatMap((row) => [

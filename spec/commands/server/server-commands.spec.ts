@@ -126,8 +126,8 @@ describe('CONFIG', () => {
       '+OK',
     );
     expect(frame.settings.number('timeout')).to.equal(3);
-    expect(frame.runSync(session, 'config set timeout 4 maxmemory 100mb')).to.match(
-      /^-ERR CONFIG SET failed \(possibly related to argument 'maxmemory'\)/,
+    expect(frame.runSync(session, 'config set timeout 4 maxmemory-clients 100mb')).to.match(
+      /^-ERR CONFIG SET failed \(possibly related to argument 'maxmemory-clients'\)/,
     );
     expect(frame.settings.number('timeout')).to.equal(3);
   });

@@ -32,7 +32,14 @@ function createGroup() {
   const stream = new Stream(elements as unknown as KeyElements);
   const group = new ConsumerGroup(stream, 'g');
   group.state = { lastId: minStreamId, entriesRead: 0 };
-  const context = { stream, group, consumer: 'c', nowMs: 0, notify: () => {} };
+  const context = {
+    stream,
+    group,
+    consumer: 'c',
+    countsAttempts: false,
+    nowMs: 0,
+    notify: () => {},
+  };
   return {
     elements,
     group,

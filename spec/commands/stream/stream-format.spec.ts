@@ -43,7 +43,11 @@ describe('stream storage format', () => {
             const group = { lastId: a, entriesRead };
             expect(form.decodeGroupState(form.encodeGroupState(group))).to.deep.equal(group);
           }
-          expect(form.decodeConsumer(form.encodeConsumer(number))).to.equal(number);
+          for (const activeAtMs of [0, number])
+            expect(form.decodeConsumer(form.encodeConsumer(number, activeAtMs))).to.deep.equal({
+              seenAtMs: number,
+              activeAtMs,
+            });
           const pending = { id: a, consumer: other, deliveredAtMs: number, deliveries: 7 };
           expect(form.decodePendingEntry(form.encodePendingEntry(one, pending))).to.deep.equal(
             pending,

@@ -18,8 +18,8 @@ import { TreeReader } from '../../../lib/model/collections/pages/tree-reader.ts'
 import { SeededRandom } from '../../sim/seeded-random.ts';
 import { tinyIndexLimits } from '../../sim/tiny-pages.ts';
 
-const listLayout: ElementLayout = { primaryOrder: 'name', isSortedByValue: () => false };
-const scoreLayout: ElementLayout = { primaryOrder: 'hash', isSortedByValue: () => true };
+const listLayout: ElementLayout = { primaryOrder: 'name', sortKeyOf: () => undefined };
+const scoreLayout: ElementLayout = { primaryOrder: 'hash', sortKeyOf: (score) => score };
 const paged = { ...defaultPageLimits, maxSmallElements: 0 };
 
 const compare = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);

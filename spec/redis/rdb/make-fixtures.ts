@@ -5,7 +5,7 @@
  *
  * The same data is stored as a dump, as an AOF with an RDB base and later commands, and as an AOF
  * rewritten as commands. keys.txt records the server's own keyspace. Commands that the server does
- * not support are printed and skipped. Keys named `unsupported:*` cannot be loaded.
+ * not support are printed and skipped. Keys named `unsupported:*` use features that Redis 7.0 lacks.
  */
 import { cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

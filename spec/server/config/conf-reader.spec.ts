@@ -35,12 +35,13 @@ describe('ConfReader', () => {
   });
 
   it('reports all configuration errors in one message, with advice for unsupported directives', () => {
-    const text = 'maxmemory 2gb\nport x\nhz 10\nloadmodule a.so\nloadmodule b.so\nreplicaof h 1';
+    const text =
+      'maxmemory-clients 2gb\nport x\nhz 10\nloadmodule a.so\nloadmodule b.so\nreplicaof h 1';
     expect(() => loadConfigText(text))
       .to.throw(ConfigError)
       .with.property('message')
       .that.matches(/^the configuration has 5 errors\n/)
-      .and.matches(/x\.conf:1: 'maxmemory 2gb' is not supported: .*cache-bytes/)
+      .and.matches(/x\.conf:1: 'maxmemory-clients 2gb' is not supported: .*maxclients/)
       .and.matches(/x\.conf:2: bad value for 'port'/)
       .and.matches(/x\.conf:4: 'loadmodule a\.so'/)
       .and.matches(/x\.conf:5: 'loadmodule b\.so'/)
@@ -55,7 +56,9 @@ describe('ConfReader', () => {
   });
 
   it('accepts an unsupported value if a later line overrides it', () => {
-    expect(loadConfigText('maxmemory 2gb\nmaxmemory 0').text('maxmemory')).to.equal('0');
+    expect(
+      loadConfigText('maxmemory-clients 2gb\nmaxmemory-clients 0').text('maxmemory-clients'),
+    ).to.equal('0');
     const reader = new ConfReader();
     reader.directive('slaveof', ['10.0.0.1', '6379'], 'x.conf:1');
     reader.directive('replicaof', ['no', 'one']);

@@ -12,11 +12,16 @@ const spanBits = 7;
 const spanMs = 2 ** spanBits;
 /** Number of lists per cleanup index. They wrap around after about two minutes. */
 const spanLists = 1024;
-const cleanupIndexCount = 1 + keyFamilies.deleted - keyFamilies.expires;
+const cleanupFamilies: readonly number[] = [
+  keyFamilies.expires,
+  keyFamilies.expired,
+  keyFamilies.deleted,
+  keyFamilies.fields,
+];
 /** Cursor windows over records are small because clients often read only a few. */
 const recordWindowRows = 256;
 const cleanupWindowRows = 1000;
-const firstKeyList = slotCount + cleanupIndexCount * spanLists;
+const firstKeyList = slotCount + cleanupFamilies.length * spanLists;
 export const rowListCount: number = firstKeyList + slotCount;
 
 /**
@@ -32,11 +37,11 @@ export function rowListOf(bytes: Buffer, at: number): number {
 }
 
 function isCleanupIndex(family: number): boolean {
-  return family >= keyFamilies.expires && family <= keyFamilies.deleted;
+  return cleanupFamilies.includes(family);
 }
 
 function listOfSpan(family: number, span: number): number {
-  return slotCount + (family - keyFamilies.expires) * spanLists + (span % spanLists);
+  return slotCount + cleanupFamilies.indexOf(family) * spanLists + (span % spanLists);
 }
 
 /** The lists that cover a key range, in key order. They may also contain rows outside the range. */

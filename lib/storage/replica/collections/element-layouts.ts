@@ -1,5 +1,5 @@
 /** How each collection type arranges its elements in pages. */
-import { unorderedLayout } from '../../../model/collections/elements.ts';
+import { hashLayout, unorderedLayout } from '../../../model/collections/elements.ts';
 import type { ElementLayout } from '../../../model/collections/paged-store.ts';
 import { elementKinds } from '../../engine/element-keys.ts';
 
@@ -7,11 +7,15 @@ import { elementKinds } from '../../engine/element-keys.ts';
 const pendingEntryTag = 4;
 
 const layouts: ReadonlyMap<number, ElementLayout> = new Map<number, ElementLayout>([
-  [elementKinds.sortedSet, { primaryOrder: 'hash', isSortedByValue: () => true }],
-  [elementKinds.list, { primaryOrder: 'name', isSortedByValue: () => false }],
+  [elementKinds.hash, hashLayout],
+  [elementKinds.sortedSet, { primaryOrder: 'hash', sortKeyOf: (score) => score }],
+  [elementKinds.list, { primaryOrder: 'name', sortKeyOf: () => undefined }],
   [
     elementKinds.stream,
-    { primaryOrder: 'name', isSortedByValue: (value) => value.charCodeAt(0) === pendingEntryTag },
+    {
+      primaryOrder: 'name',
+      sortKeyOf: (value) => (value.charCodeAt(0) === pendingEntryTag ? value : undefined),
+    },
   ],
 ]);
 

@@ -1,0 +1,243 @@
+/**
+ * Enforces `maxmemory`, the limit on a node's data. It records which keys are used, wakes the evictor,
+ * and decides whether a write may start, must wait for room or is refused.
+ */
+import { Deferred } from '../../base/maybe-promise.ts';
+import type { Timer } from '../../base/runtime/interfaces.ts';
+import type { Transport } from '../../cluster/transport/transport.ts';
+import { slotOf } from '../../model/ring/slots.ts';
+import type { FlushTimestamps } from '../../storage/records/flush-timestamps.ts';
+import type { KeyLocator } from '../../storage/records/record-key.ts';
+import { AccessTable, decayed, initialFrequency, type KeyUsage } from './access-table.ts';
+import { Evictor, type EvictorDeps } from './evictor.ts';
+import type { Candidate } from './key-sampler.ts';
+import type { EvictionSettings } from './policy.ts';
+import { UsageExchange } from './usage-exchange.ts';
+import type { Access, AccessKind, Pressure } from './usage-messages.ts';
+
+const tickMs = 50;
+/** Beyond this share of the limit, writes wait for the evictor. */
+const waitShare = 1.02;
+/** Writes are pipelined only while those in flight amount to less than this share. */
+const inFlightShare = 0.04;
+/** Approximate size of a row apart from its key and value. */
+const rowOverheadBytes = 100;
+
+export interface MemoryLimitDeps extends Omit<EvictorDeps, 'settings' | 'scoreOf' | 'onProgress'> {
+  readonly transport: Transport;
+  readonly locator: KeyLocator;
+}
+
+const disabled: EvictionSettings = {
+  limitBytes: 0,
+  order: undefined,
+  isVolatile: false,
+  samples: 1,
+  logFactor: 0,
+  decayMs: 0,
+};
+
+function idOf(db: number, hash32: number): number {
+  return (hash32 ^ Math.imul(db, 0x9e3779b1)) >>> 0;
+}
+
+export class MemoryLimit {
+  readonly evictor: Evictor;
+  /** False while neither this node nor any other has a reason to look at requests. */
+  isActive = false;
+  readonly #deps: MemoryLimitDeps;
+  readonly #table = new AccessTable();
+  readonly #exchange: UsageExchange;
+  #configured = disabled;
+  #trackedSinceMs = 0;
+  #flushed: FlushTimestamps;
+  #pressure: Pressure = 'none';
+  #usedBytes = 0;
+  #inFlightBytes = 0;
+  #room: Deferred<void> | undefined;
+  #timer: Timer | undefined;
+  #isStopped = false;
+
+  constructor(deps: MemoryLimitDeps) {
+    this.#deps = deps;
+    this.#flushed = deps.replica.flushed;
+    this.evictor = new Evictor({
+      ...deps,
+      settings: () => this.#settings,
+      scoreOf: (candidate, nowMs) => this.#scoreOf(candidate, nowMs),
+      onProgress: () => this.#update(),
+    });
+    this.#exchange = new UsageExchange(deps.ring, deps.transport, deps.system.clock);
+    this.#exchange.onAccess = (access) => this.#apply(access);
+    this.#exchange.onPressure = () => this.#update();
+  }
+
+  /** The limit is lifted while expiry is frozen, because the node then copies another server. */
+  get #settings(): EvictionSettings {
+    const isCopying = this.#deps.system.clock.expiryFrozenAtMs !== undefined;
+    return isCopying ? disabled : this.#configured;
+  }
+
+  get #isTracking(): boolean {
+    return this.#configured.limitBytes > 0 || this.#configured.order !== undefined;
+  }
+
+  configure(settings: EvictionSettings): void {
+    if (!this.#isTracking) this.#trackedSinceMs = this.#deps.system.clock.wallMs();
+    this.#configured = settings;
+    if (!this.#isTracking) this.#table.clear();
+    this.evictor.reset();
+    this.#update();
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.configure(disabled);
+    await this.evictor.stop();
+  }
+
+  /** Reports a client's access to the key's owners. */
+  record(db: number, key: Buffer, kind: AccessKind, value = 0): void {
+    if (!this.#isTracking) return;
+    const id = idOf(db, this.#deps.locator.hashOf(key));
+    this.#exchange.report(slotOf(key), { kind, id, value });
+  }
+
+  /** Sends the accesses that have not been reported yet. */
+  flushAccesses(): void {
+    this.#exchange.flush();
+  }
+
+  #apply({ kind, id, value }: Access): void {
+    const settings = this.#configured;
+    if (!this.#isTracking || (kind === 'read' && settings.order === 'lrm')) return;
+    const { clock, random } = this.#deps.system;
+    const nowMs = clock.wallMs();
+    const table = this.#currentTable();
+    if (kind === 'delete') table.forget(id);
+    else if (kind === 'idle') table.set(id, Math.max(nowMs - value * 1000, 1), initialFrequency);
+    else if (kind === 'frequency') table.set(id, nowMs, value);
+    else
+      table.touch(
+        id,
+        nowMs,
+        settings,
+        settings.order === 'lfu' ? random.below(2 ** 30) / 2 ** 30 : 1,
+      );
+  }
+
+  /** Empties the table if a flush has left no keys. */
+  #currentTable(): AccessTable {
+    const { flushed } = this.#deps.replica;
+    if (flushed !== this.#flushed && this.evictor.keys === 0) this.#table.clear();
+    this.#flushed = flushed;
+    return this.#table;
+  }
+
+  /** Returns what this node knows about a key that it owns. Without tracking, no key is idle. */
+  usageOf(db: number, key: Buffer, writtenAtMs: number): { idleMs: number; frequency: number } {
+    const nowMs = this.#deps.system.clock.wallMs();
+    const sinceMs = this.#isTracking ? Math.max(writtenAtMs, this.#trackedSinceMs) : nowMs;
+    const usage = this.#usage(idOf(db, this.#deps.locator.hashOf(key)), sinceMs);
+    const idleMs = Math.max(nowMs - usage.usedAtMs, 0);
+    return { idleMs, frequency: decayed(usage, nowMs, this.#configured) };
+  }
+
+  #usage(id: number, fallbackMs: number): KeyUsage {
+    return this.#table.get(id) ?? { usedAtMs: fallbackMs, frequency: initialFrequency };
+  }
+
+  #scoreOf({ recordKey, writtenAtMs, expireAtMs }: Candidate, nowMs: number): number {
+    const settings = this.#configured;
+    if (settings.order === 'ttl') return expireAtMs;
+    if (settings.order === 'random') return this.#deps.system.random.u48();
+    const usage = this.#usage(idOf(recordKey.db, recordKey.hash32), writtenAtMs);
+    const rank = settings.order === 'lfu' ? decayed(usage, nowMs, settings) : 0;
+    return rank * 2 ** 44 + usage.usedAtMs;
+  }
+
+  /** True if an owner of one of the keys is over its limit and cannot make room. */
+  isFull(keys: readonly Buffer[]): boolean {
+    this.#update();
+    return this.#anyOwnerHas('full', keys);
+  }
+
+  /** Returns a promise if a write to these keys must wait. It may resolve before there is room. */
+  whenRoom(keys: readonly Buffer[]): PromiseLike<void> | undefined {
+    if (!this.#anyOwnerHas('behind', keys)) return undefined;
+    this.#room ??= new Deferred();
+    return this.#room;
+  }
+
+  #anyOwnerHas(pressure: Pressure, keys: readonly Buffer[]): boolean {
+    if (this.#pressure !== pressure && !this.#exchange.isAnyPressed) return false;
+    const { ring } = this.#deps;
+    const has = (member: number): boolean =>
+      (member === ring.self ? this.#pressure : this.#exchange.pressureOf(member)) === pressure;
+    return keys.length === 0
+      ? has(ring.self)
+      : keys.some((key) => ring.ownersOf(slotOf(key)).some(has));
+  }
+
+  /** True if a connection's writes must run one at a time, so that they cannot overshoot the limit. */
+  get isTight(): boolean {
+    this.#update();
+    if (this.#pressure !== 'none' || this.#exchange.isAnyPressed) return true;
+    const { limitBytes, order } = this.#settings;
+    // The other members are assumed to have as much in flight as this node.
+    const inFlightBytes = this.#inFlightBytes * this.#deps.ring.active.length;
+    const isAtLimit = order === undefined && this.#usedBytes + inFlightBytes > limitBytes;
+    return limitBytes > 0 && (isAtLimit || inFlightBytes > limitBytes * inFlightShare);
+  }
+
+  /** Counts a write against the limit until its reply, after which its rows are counted. */
+  trackWrite(args: readonly Buffer[], reply: PromiseLike<unknown>): void {
+    const bytes = args.reduce((sum, { length }) => sum + length, rowOverheadBytes);
+    this.#inFlightBytes += bytes;
+    const release = (): void => {
+      this.#inFlightBytes -= bytes;
+    };
+    reply.then(release, release);
+  }
+
+  /** Call as data is stored, because a replica gets no requests for it. */
+  check(): void {
+    if (this.isActive) this.#update();
+  }
+
+  #update(): void {
+    const { limitBytes } = this.#settings;
+    const before = this.#pressure;
+    this.#usedBytes = limitBytes === 0 ? 0 : this.evictor.usedBytes;
+    this.#pressure = 'none';
+    if (this.#usedBytes > limitBytes) {
+      this.evictor.wake();
+      if (this.evictor.isStuck) this.#pressure = 'full';
+      else if (this.#usedBytes > limitBytes * waitShare) this.#pressure = 'behind';
+    }
+    this.#exchange.announce(this.#pressure);
+    if (this.#pressure !== before) this.#wakeWriters();
+    this.#setActive(!this.#isStopped && (this.#isTracking || this.#exchange.isAnyPressed));
+  }
+
+  #wakeWriters(): void {
+    const room = this.#room;
+    this.#room = undefined;
+    if (room !== undefined) this.#deps.system.timers.soon(() => room.resolve());
+  }
+
+  #setActive(isActive: boolean): void {
+    if (isActive === this.isActive) return;
+    this.isActive = isActive;
+    this.#timer?.cancel();
+    this.#wakeWriters();
+    if (isActive) this.#timer = this.#deps.system.timers.every(tickMs, () => this.#tick());
+  }
+
+  #tick(): void {
+    this.#exchange.flush();
+    if (this.#isTracking) this.#currentTable().reserve(this.evictor.keys);
+    this.#update();
+    this.#wakeWriters();
+  }
+}
