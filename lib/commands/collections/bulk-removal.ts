@@ -21,7 +21,7 @@ import { mapWithHeartbeats } from './heartbeat-loops.ts';
 import { shouldUseSnapshot, snapshotAttemptsFor, storeSnapshotChunks } from './snapshot-writes.ts';
 
 /** Fewer elements than this are removed one by one. */
-const minBulkRemoval = 10_000;
+export const minBulkRemoval = 10_000;
 /** A tombstone costs about as much as copying this many elements, or this many bytes. */
 const copiesPerTombstone = 10;
 const bytesPerTombstone = 8 * 1024;

@@ -1,4 +1,5 @@
 /** Uniform random sampling of a collection's elements (HRANDFIELD, SRANDMEMBER, SPOP, ...). */
+
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import type { Element } from '../../model/collections/pages/ordering.ts';
 import { int64Max, int64Min } from '../../model/strings/integers.ts';
@@ -11,6 +12,7 @@ import {
   parseClampedInteger,
   parseInt64Argument,
 } from '../protocol/arguments.ts';
+import { minBulkRemoval } from './bulk-removal.ts';
 import { collectWithHeartbeats } from './heartbeat-loops.ts';
 
 /**
@@ -89,5 +91,7 @@ function stableSample(
   const kind = `${count} of ${databaseKeyId(call.session.db, argument(args, 1))}`;
   const stillExist = (cached: readonly Element[]): boolean =>
     cached.every(({ name, value }) => elements.get(name) === value);
+  // A bulk removal runs its transaction again, and must then remove the same elements.
+  if (count >= minBulkRemoval && call.txn) return call.txn.memoize(kind, draw, stillExist);
   return stableAcrossRetries(call, kind, draw, stillExist);
 }

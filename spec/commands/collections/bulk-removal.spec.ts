@@ -74,6 +74,16 @@ describe('removing many elements', () => {
     }
   });
 
+  it('takes a few records for a random selection too', async () => {
+    const ring = await new SimRing(3, { nodes: 1 }).bootstrap();
+    const members = [...names, ...names.map((name) => `${name}+`)];
+    await ring.run(0, 'RESTORE', 'k', 0, encodeDump({ type: 'set', members }));
+    const popped = (await ring.run(0, 'SPOP', 'k', size)) as string[];
+    expect(Number((await ring.info(0)).get('records'))).to.be.below(1000);
+    const left = (await ring.run(0, 'SMEMBERS', 'k')) as string[];
+    expect([...popped, ...left].sort()).to.deep.equal(members.sort());
+  });
+
   it('includes the writes that other clients make during the copy', async () => {
     const ring = await new SimRing(2, { nodes: 1 }).bootstrap();
     await ring.run(0, 'RESTORE', 'k', 0, payloads.zset());
