@@ -1,6 +1,8 @@
 /** The commands and options of Redis 7.2 to 8.4 and Valkey, and the `redis-version` directive. */
 import { expect } from 'chai';
 import { compareWithRedis } from '../support/compare-with-redis.ts';
+import { RawClient } from '../support/raw-client.ts';
+import { useRing } from '../support/ring-process.ts';
 import {
   describeIfInstalled,
   referenceProgram,
@@ -255,5 +257,38 @@ describeIfInstalled('redis-py', 'A current redis-py under redis-version 7.4', ()
       `${server().port}`,
     ]);
     expect(stdout, stderr).to.equal("[b'old', b'old', b'old'] 1\nb'new' 2\n");
+  });
+});
+
+describe('A ring with maxmemory', () => {
+  const limits = ['--maxmemory', '100kb', '--maxmemory-policy', 'volatile-lru'];
+  const ring = useRing({ nodes: 3, directives: [...limits, '--notify-keyspace-events', 'Ee'] });
+
+  it('explains the limit at startup', () => {
+    expect(ring().node(0).log).to.match(
+      /maxmemory limits the data .* does not limit RAM: cache-bytes/,
+    );
+  });
+
+  it('publishes an eviction once, and invalidates the key in client caches', async () => {
+    const { port, host, client: reader } = ring().node(0);
+    const listener = await RawClient.connect(port, { host });
+    try {
+      await reader.set('victim', 'x'.repeat(50_000), 'EX', 1000);
+      const redirect = Number(await listener.command('CLIENT', 'ID'));
+      await reader.call('CLIENT', 'TRACKING', 'ON', 'REDIRECT', redirect);
+      for (const channel of ['__keyevent@0__:evicted', '__redis__:invalidate', 'end'])
+        await listener.command('SUBSCRIBE', channel);
+      await reader.strlen('victim');
+      await ring().node(1).client.set('other', 'x'.repeat(60_000));
+      expect(await listener.nextReplies(2)).to.have.deep.members([
+        ['message', '__keyevent@0__:evicted', 'victim'],
+        ['message', '__redis__:invalidate', ['victim']],
+      ]);
+      await reader.publish('end', 'now');
+      expect(await listener.next()).to.deep.equal(['message', 'end', 'now']);
+    } finally {
+      await listener.close();
+    }
   });
 });

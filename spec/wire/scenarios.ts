@@ -1270,7 +1270,7 @@ export const scenarios: { readonly [title: string]: string } = {
     COMMAND LIST FILTERBY foo bar
     COMMAND LIST foo
     COMMAND LIST FILTERBY PATTERN nothing*
-    @COMMAND LIST FILTERBY PATTERN hset??
+    @COMMAND LIST FILTERBY PATTERN lpush*
     COMMAND LIST FILTERBY MODULE nothing
     COMMAND GETKEYS
     COMMAND GETKEYS GET

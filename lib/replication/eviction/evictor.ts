@@ -52,7 +52,10 @@ export interface EvictorDeps {
 }
 
 export class Evictor {
-  /** Deletes the key, or with `onlyWithTtl` only if it still has one. Resolves with true if it did, and otherwise repairs this node's copy. */
+  /**
+   * Deletes the key; with `onlyWithTtl`, only if it still has a TTL. Resolves with true if the key
+   * was deleted. Otherwise this node's copy may be stale, so it is repaired from the other owners.
+   */
   evict: (recordKey: RecordKey, onlyWithTtl: boolean) => Promise<boolean> = async () => false;
   /** The number of keys that this node has evicted since startup or CONFIG RESETSTAT. */
   evictedKeys = 0;
