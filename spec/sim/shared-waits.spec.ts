@@ -159,6 +159,48 @@ describe('a key that a node presumes empty', () => {
   });
 });
 
+describe('a consumer that is blocked in XREADGROUP CLAIM', () => {
+  const streams = ['a', 'b', 'c', 'd', 'e'];
+  const claim = (minIdleMs: number, blockMs: number): CommandArg[] => [
+    ...['XREADGROUP', 'GROUP', 'g', 'claimer', 'CLAIM', minIdleMs, 'BLOCK', blockMs, 'STREAMS'],
+    ...streams,
+    ...streams.map(() => '>'),
+  ];
+  let ring: SimRing;
+  let replies: string[];
+  beforeEach(async () => {
+    [ring, replies] = [await createRing(), []];
+    for (const key of streams) await ring.run(0, ...workerTypes.XREADGROUP.create(key));
+    await ring.run(0, 'XADD', 'd', '7-7', 'job', 'abandoned');
+    await ring.run(0, ...workerTypes.XREADGROUP.take(['d'], 1));
+    await warmUp(ring, ...workerTypes.XREADGROUP.take(streams, 100));
+  });
+
+  it('claims an idle entry at once, although the streams are presumed empty', async () => {
+    expect(JSON.stringify(await ring.run(1, ...claim(100, 1)))).to.contain('abandoned');
+  });
+
+  it('is the only one to receive an entry that becomes idle later', async () => {
+    for (const node of ring.present) block(ring, node, claim(2000, 0), replies);
+    await ring.time.advance(1000);
+    expect(replies).to.deep.equal([]);
+    await ring.time.advance(1500);
+    expect(replies).to.have.length(1);
+    expect(replies[0]).to.contain('abandoned');
+  });
+
+  it('receives a new entry, and otherwise nil at its timeout', async () => {
+    for (const node of [1, 2]) block(ring, node, claim(60_000, 1000), replies);
+    await ring.time.advance(250);
+    await ring.run(0, 'XADD', 'b', '*', 'job', 'fresh');
+    await ring.time.advance(600);
+    expect(replies).to.have.length(1);
+    expect(replies[0]).to.contain('fresh');
+    await ring.time.advance(300);
+    expect(replies.slice(1)).to.deep.equal(['"*nil"']);
+  });
+});
+
 describe('XREAD clients that are blocked on one stream', () => {
   it('share one read per node for each entry', async () => {
     const ring = await createRing();

@@ -128,6 +128,18 @@ describe('clients blocked on a stream', () => {
     });
   }
 
+  it('stay blocked in XREADGROUP CLAIM across polls, until CLIENT UNBLOCK', async () => {
+    await writer.xgroup('CREATE', 's', 'g', '$', 'MKSTREAM');
+    const reader = open();
+    const id = await reader.client('ID');
+    const claim = ['GROUP', 'g', 'c', 'CLAIM', 1, 'BLOCK', 0, 'STREAMS', 's', '>'];
+    const reply = reader.call('XREADGROUP', ...claim).then(String, String);
+    await waitForBlocked(1);
+    expect(await open().xread('BLOCK', 350, 'STREAMS', 'other', '$')).to.equal(null);
+    expect(await writer.call('CLIENT', 'UNBLOCK', id, 'ERROR')).to.equal(1);
+    expect(await reply).to.contain('UNBLOCKED client unblocked via CLIENT UNBLOCK');
+  });
+
   it('receive nil when the BLOCK timeout expires', async () => {
     expect(await open().xread('BLOCK', 1, 'STREAMS', 's', '0')).to.equal(null);
     await waitForBlocked(0);

@@ -8,6 +8,7 @@
 import type { ErrorCode } from '../../base/error-codes.ts';
 import { hasCode, isUnavailable, RedisError } from '../../base/errors.ts';
 import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
+import type { Timer } from '../../base/runtime/interfaces.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import type { KeyWaitHandle, WaitRequest } from '../../replication/transactions/key-waits.ts';
 import type { KeyOutcome } from '../../replication/transactions/key-watch.ts';
@@ -58,6 +59,11 @@ export interface BlockingCommand {
   readonly needsKey?: true;
   /** Returns the request to use once the client has blocked, if it differs from the original. */
   readonly retryArgs?: (args: readonly Buffer[]) => readonly Buffer[];
+  /**
+   * Returns how often to repeat the attempt, for a request that can succeed without any write to its
+   * keys. Returns undefined for other requests.
+   */
+  readonly pollIntervalOf?: (args: readonly Buffer[]) => number | undefined;
   /** If omitted, the client stays blocked until a key of the right type has data. */
   readonly unblockError?: UnblockErrorResolver;
   /**
@@ -83,6 +89,9 @@ export class BlockedCommand {
   readonly #command: BlockingCommand;
   readonly #keys: readonly Buffer[];
   readonly #wait: KeyWaitHandle;
+  readonly #pollIntervalMs: number | undefined;
+  #pollTimer: Timer | undefined;
+  #isPollDue: boolean;
   #args: readonly Buffer[];
   /** Set once the wait is over, by its timeout or otherwise. */
   #unblockReply: Reply | undefined;
@@ -101,6 +110,9 @@ export class BlockedCommand {
     this.#command = command;
     this.#args = args;
     this.#keys = request.keys;
+    this.#pollIntervalMs = command.pollIntervalOf?.(args);
+    // Another client's empty read says nothing about what a polling request would find.
+    this.#isPollDue = this.#pollIntervalMs !== undefined && !hasTried;
     this.#wait = call.deps.keyspace.waits.begin(request, hasTried);
     call.session.wait = { on: 'first-attempt', end: this.#end };
     if (hasTried) this.#block();
@@ -124,6 +136,7 @@ export class BlockedCommand {
         } else if (this.#unblockReply !== undefined || !session.mayBlock) break;
         else {
           this.#block();
+          this.#schedulePoll();
           await this.#wait.sleep();
         }
       }
@@ -131,6 +144,7 @@ export class BlockedCommand {
     } finally {
       this.#wait.end();
       cancelTimer();
+      this.#pollTimer?.cancel();
       removeCloseListener();
       session.wait = undefined;
       if (this.#isBlocked) statistics.blockedClients -= 1;
@@ -150,6 +164,15 @@ export class BlockedCommand {
     this.#call.statistics.blockedClients += 1;
   }
 
+  #schedulePoll(): void {
+    if (this.#pollIntervalMs === undefined) return;
+    this.#pollTimer ??= this.#call.deps.system.timers.after(this.#pollIntervalMs, () => {
+      this.#pollTimer = undefined;
+      this.#isPollDue = true;
+      this.#wait.client.wake();
+    });
+  }
+
   /** True if nothing may be consumed any more, because the client would not receive it. */
   #isAbandoned(): boolean {
     return this.#isDisconnected || (this.#isBlocked && !this.#call.session.mayBlock);
@@ -162,6 +185,10 @@ export class BlockedCommand {
   #readNextKeys(): PromiseLike<Reply | undefined> | undefined {
     const { client, isConfirmationDue } = this.#wait;
     const isOver = this.#unblockReply !== undefined;
+    if (this.#isPollDue && !isOver) {
+      this.#isPollDue = false;
+      return this.#attempt([...this.#keys.keys()]);
+    }
     const due = client.dueKeys(isOver);
     const last = due.at(-1);
     if (last === undefined) {

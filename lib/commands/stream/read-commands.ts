@@ -271,9 +271,16 @@ function readHandler(forGroup: boolean): Handler {
     consumerGroupQueue(parseReadRequest(args, true).reader?.group ?? '');
   return blockingHandler(
     forGroup
-      ? { ...waiting, consumedKey: firstKeyOf, queueOf, unblockError }
+      ? { ...waiting, consumedKey: firstKeyOf, queueOf, pollIntervalOf, unblockError }
       : { ...waiting, readIdOf },
   );
+}
+
+/** No write announces that a pending entry has become idle, so a blocked CLAIM has to poll. */
+const claimIntervalMs = 100;
+
+function pollIntervalOf(args: readonly Buffer[]): number | undefined {
+  return parseReadRequest(args, true).reader?.minIdleMs === undefined ? undefined : claimIntervalMs;
 }
 
 /** XREAD requests that differ only in their timeouts have the same result. */
@@ -382,43 +389,6 @@ async function resolveId(call: CommandContext, key: Buffer, relative: Buffer): P
   return before === undefined ? lastId : Buffer.from(formatStreamId(before));
 }
 
-const readForGroup = readHandler(true);
-
-/** No write announces that a pending entry has become idle, so a blocked CLAIM looks this often. */
-const claimIntervalMs = 100;
-
-const xreadgroup: Handler = (call, args) => {
-  const { reader, blockMs } = parseReadRequest(args, true);
-  const waits = blockMs !== undefined && call.txn === undefined && !call.batched;
-  if (!waits || reader?.minIdleMs === undefined) return readForGroup(call, args);
-  return readOrClaim(call, retainArguments(args), blockMs);
-};
-
-async function readOrClaim(
-  call: CommandContext,
-  args: readonly Buffer[],
-  blockMs: number,
-): Promise<Reply> {
-  const { session, deps } = call;
-  const { clock } = deps.system;
-  const streamsAt = args.length - 2 * parseReadRequest(args, true).keys.length - 1;
-  const endAtMs = blockMs === 0 ? Number.POSITIVE_INFINITY : clock.monotonicMs() + blockMs;
-  for (;;) {
-    const attempt = Promise.resolve(readForGroup({ ...call, batched: true }, args));
-    const first = await awaitBeforeBlocking(session, attempt, (reply, ended) =>
-      reply instanceof GroupedReply ? reply : (ended ?? false),
-    );
-    const startedAtMs = clock.monotonicMs();
-    const sliceMs = Math.ceil(Math.min(claimIntervalMs, endAtMs - startedAtMs));
-    if (first !== false || sliceMs <= 0) return first || nullArray;
-    const slice = args.toSpliced(streamsAt, 0, Buffer.from('BLOCK'), Buffer.from(`${sliceMs}`));
-    const reply = await readForGroup(call, slice);
-    // An early timeout comes from CLIENT UNBLOCK.
-    const isEarly = clock.monotonicMs() < startedAtMs + sliceMs - 1;
-    if (reply !== nullArray || isEarly || session.isDisconnected) return reply;
-  }
-}
-
 const row = { group: 'stream', since: '5.0.0', path: 'transaction' } as const;
 
 export const streamReadCommands: readonly Command[] = [
@@ -442,6 +412,6 @@ export const streamReadCommands: readonly Command[] = [
     syntax:
       'GROUP group consumer [COUNT count] [BLOCK milliseconds] [CLAIM min-idle-time] [NOACK] ' +
       'STREAMS key [key ...] id [id ...]',
-    handler: rejectBlockInScripts(true, xreadgroup),
+    handler: rejectBlockInScripts(true, readHandler(true)),
   },
 ];
