@@ -280,7 +280,8 @@ export class Leadership {
   }
 
   /**
-   * Resolves once this node coordinates, or has left coordination to its peers while it catches up.
+   * Resolves once this node coordinates, has left coordination to its peers while it catches up, or
+   * has found that it can never serve again.
    */
   async start(): Promise<void> {
     const { system } = this.#deps;
@@ -289,7 +290,7 @@ export class Leadership {
       this.#steps = 0;
       this.#fitness.check();
       this.#checkHealth();
-      this.#rejectQueued();
+      if (!this.#deps.mayServe()) this.#releaseWaiters();
     });
     this.#dispatch(this.#fitness.checkAtStartup() ? 'startUnfit' : 'start');
     await Promise.race([this.#started, this.#stopped]);
@@ -360,11 +361,13 @@ export class Leadership {
   }
 
   /**
-   * Rejects the queued writes if this node can never serve again, since they would wait forever.
+   * Completes startup and rejects the queued writes of a node that can never serve again. Its former
+   * peers no longer yield to it, so there is nothing to wait for.
    */
-  #rejectQueued(): void {
+  #releaseWaiters(): void {
+    this.#started.resolve();
     const queue = this.#queue;
-    if (!queue.pending || this.#deps.mayServe()) return;
+    if (!queue.pending) return;
     this.#queue = new Deferred();
     queue.reject(new NotCoordinator());
   }

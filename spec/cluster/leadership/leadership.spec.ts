@@ -35,6 +35,8 @@ interface Scenario {
   behind?: string | undefined;
   /** The member that sees `a` as down. */
   disconnected?: string | undefined;
+  /** The member that has left the ring. */
+  departed?: string;
 }
 
 /** Starts three members on a 1 ms network and waits until they have acquired leadership. */
@@ -92,7 +94,7 @@ async function startMembers(
       forwardedTransactions: new InFlight(),
       others: () => names.filter((other) => other !== name),
       acceptsWrites: () => true,
-      mayServe: () => true,
+      mayServe: () => scenario.departed !== name.charAt(0),
       isUp: (id) => id !== names[0] || scenario.disconnected !== name.charAt(0),
       isRemote: () => scenario.remote === name.charAt(0),
       isBehind: () => scenario.behind === name.charAt(0),
@@ -267,9 +269,22 @@ describe('leadership of a starting node', () => {
       Member,
     ];
     Object.assign(scenario, { behind: undefined }, conditions);
-    void a.leadership.start();
-    return { a, b, c, scenario };
+    return { a, b, c, scenario, started: a.leadership.start() };
   };
+
+  it('stops waiting for the members once it finds that it has left the ring', async () => {
+    const time = new VirtualTime(1);
+    const { scenario, started } = await startLast(time, { disconnected: 'c' });
+    let hasStarted = false;
+    void started.then(() => {
+      hasStarted = true;
+    });
+    await time.advance(2000);
+    expect(hasStarted).to.equal(false);
+    scenario.departed = 'a';
+    await time.advance(200);
+    expect(hasStarted).to.equal(true);
+  });
 
   it('attracts no writes until every member sees it as up', async () => {
     const time = new VirtualTime(1);
