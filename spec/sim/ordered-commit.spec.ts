@@ -1,4 +1,9 @@
 import { expect } from 'chai';
+import { Deferred } from '../../lib/base/maybe-promise.ts';
+import { PeerError } from '../../lib/cluster/transport/transport.ts';
+import { decodeOrderedMessage } from '../../lib/replication/ordered/ordered-messages.ts';
+import { orderedKinds } from '../../lib/replication/ordered/peer-kinds.ts';
+import { pipelineKinds } from '../../lib/replication/pipeline/peer-kinds.ts';
 import { transactionKinds } from '../../lib/replication/transactions/peer-kinds.ts';
 import { simulateSeed } from './kinds.ts';
 import { SimRing } from './sim-ring.ts';
@@ -61,6 +66,39 @@ describe('ordered commit', () => {
     const numbers = (await ring.time.run(Promise.all(writers))).flat();
     expect(numbers).to.have.members(Array.from({ length: 400 }, (_, at) => 1 + (at >> 1)));
   });
+
+  // One of the nodes is the key's coordinator.
+  for (const at of [0, 1, 2]) {
+    it(`stores nothing of a lost proposal that was read within its batch (node ${at})`, async () => {
+      const { ring, total } = await startRing(3, 'no');
+      // Only the coordinator stores this write, so the next ordered batch has to read a quorum.
+      ring.droppedKinds.add(pipelineKinds.commit);
+      const direct = ring.connect(at);
+      await ring.time.run(direct.send('DYN.QUORUM', 'W', 1));
+      expect(await ring.time.run(direct.send('SET', 'k', 1))).to.equal('+OK');
+      for (const { transport } of ring.machines) {
+        const call = transport.call.bind(transport);
+        transport.call = (peer, kind, body, ...rest) => {
+          if (kind !== orderedKinds.consensus || decodeOrderedMessage(body).request.op !== 'accept')
+            return call(peer, kind, body, ...rest);
+          const lost = new Deferred();
+          ring.time.timers().after(1000, () => lost.reject(new PeerError('timeout')));
+          return lost;
+        };
+      }
+      const clients = [ring.connect(at), ring.connect(at), ring.connect(at)];
+      for (const client of clients)
+        await ring.time.run(client.send('DYN.POLICY', 'quorum-strict', 'yes'));
+      // The first request holds the slot's lock, so the other two form one batch.
+      const read = "return redis.call('GET', KEYS[1])";
+      void clients[0].send('EVAL', read, 1, '{k}other');
+      void clients[1].send('INCRBY', 'k', 8);
+      void clients[2].send('EVAL', read, 1, 'k');
+      await ring.time.advance(100);
+      expect(await total('incomplete_loads')).to.be.above(0);
+      for (const node of ring.present) expect(await ring.run(node, 'GET', 'k')).to.equal('1');
+    });
+  }
 
   it('refuses a whole MSET instead of writing the keys one by one', async () => {
     const { ring } = await startRing();

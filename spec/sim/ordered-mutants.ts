@@ -101,6 +101,18 @@ export const orderedMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'ordered-writes-back-proposal',
+    why: 'a read writes back an uncommitted write of its own batch',
+    spec: 'spec/sim/ordered-commit.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/loaded-records.ts',
+        find: 'isReplicated || isProposed',
+        replace: 'isReplicated',
+      },
+    ],
+  },
+  {
     name: 'ordered-disabled',
     why: 'strict mode uses direct commit',
     only: 'fencing',

@@ -161,7 +161,12 @@ export class LoadedRecords implements RecordSource {
     const flushTimestamp = Math.max(flushedBy, flushed.of(recordKey.db));
     const remote = withoutFlushed(prunedActors.strip(recordKey, known.record), flushTimestamp);
     const merged = mergeRecords(staged.record, remote);
-    staged.applyQuorumRead(merged, known.isReplicated && haveSameWinner(merged, known.record));
+    const isReplicated = known.isReplicated && haveSameWinner(merged, known.record);
+    // An earlier write of an ordered batch is replicated by the batch's proposal. A write-back would
+    // store it even if the proposal loses (rule: only committed records).
+    const { ordered } = this.batch;
+    const isProposed = ordered?.hasRows === true && ordered.rowOf(recordKey) !== undefined;
+    staged.applyQuorumRead(merged, isReplicated || isProposed);
     return staged;
   }
 
