@@ -228,9 +228,12 @@ export class ChaosTransport implements Transport {
       this.#expire(reply, timeoutMs);
     } else if (random.chance(chaos.delay)) {
       this.#expire(reply, timeoutMs);
+      const send = (): Deferred<Buffer> => this.#inner.call(peer, kind, body, timeoutMs, passPart);
+      // A delay here would be missing from the request's age, which bounds the error of a ping's
+      // clock reading. A ping is therefore sent at once, and its reply is delayed.
+      const sent = kind === membershipKinds.ping ? send() : undefined;
       this.#timers.after(random.unit() * chaos.delayMaxMs, () => {
-        if (reply.pending)
-          pipeResult(this.#inner.call(peer, kind, body, timeoutMs, passPart), reply);
+        if (reply.pending) pipeResult(sent ?? send(), reply);
       });
     } else return this.#inner.call(peer, kind, body, timeoutMs, onPart);
     return reply;
