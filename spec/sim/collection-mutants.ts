@@ -205,6 +205,18 @@ export const collectionMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'stale-metadata-trusted',
+    why: 'a coordinator without element rows keeps the metadata of a deleted collection',
+    spec: 'spec/sim/stale-metadata.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/quorum-loader.ts',
+        find: 'if (this.#isBehind(recordKey, record))',
+        replace: 'if (holdsCollection(record) && this.#isBehind(recordKey, record))',
+      },
+    ],
+  },
+  {
     name: 'XS1',
     why: 'a consumer group skips entries that arrive behind its last ID',
     only: 'queues',

@@ -135,10 +135,13 @@ export class QuorumLoader {
         }
       : await this.#records.readForWrite(recordKey, r, plan.strict, grantor);
     const { record } = found;
-    if (this.#isBehind(recordKey, record)) await this.#mergeLocally(recordKey, record);
+    if (isCollection || holdsCollection(record) || replica.rows.mayHoldElements(recordKey)) {
+      if (this.#isBehind(recordKey, record)) await this.#mergeLocally(recordKey, record);
+      // This must precede the next sync, which may report changes that `record` lacks.
+      this.#elements.markMetaRead(recordKey);
+    }
     if (!isCollection && (holdsCollection(record) || (await this.#hasElements(recordKey))))
       await syncElements();
-    this.#elements.markMetaRead(recordKey);
     return found;
   }
 
@@ -169,7 +172,6 @@ export class QuorumLoader {
    */
   #isBehind(recordKey: RecordKey, record: Record): boolean {
     const { replica } = this.#deps;
-    if (!holdsCollection(record) && !replica.rows.mayHoldElements(recordKey)) return false;
     const row = replica.peek(recordKey);
     const own = row === undefined ? emptyVersionVector : replica.decodeRow(recordKey, row).vv;
     return !record.vv.every((dot) => coversDot(own, dot));
