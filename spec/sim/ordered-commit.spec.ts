@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { Deferred } from '../../lib/base/maybe-promise.ts';
-import { PeerError } from '../../lib/cluster/transport/transport.ts';
+import { PeerError, type Transport } from '../../lib/cluster/transport/transport.ts';
 import { decodeOrderedMessage } from '../../lib/replication/ordered/ordered-messages.ts';
 import { orderedKinds } from '../../lib/replication/ordered/peer-kinds.ts';
 import { pipelineKinds } from '../../lib/replication/pipeline/peer-kinds.ts';
@@ -76,17 +76,18 @@ describe('ordered commit', () => {
       const direct = ring.connect(at);
       await ring.time.run(direct.send('DYN.QUORUM', 'W', 1));
       expect(await ring.time.run(direct.send('SET', 'k', 1))).to.equal('+OK');
-      for (const { transport } of ring.machines) {
+      for (const machine of ring.machines) {
+        const transport = machine.transport as Transport;
         const call = transport.call.bind(transport);
         transport.call = (peer, kind, body, ...rest) => {
           if (kind !== orderedKinds.consensus || decodeOrderedMessage(body).request.op !== 'accept')
             return call(peer, kind, body, ...rest);
-          const lost = new Deferred();
+          const lost = new Deferred<Buffer>();
           ring.time.timers().after(1000, () => lost.reject(new PeerError('timeout')));
           return lost;
         };
       }
-      const clients = [ring.connect(at), ring.connect(at), ring.connect(at)];
+      const clients = [ring.connect(at), ring.connect(at), ring.connect(at)] as const;
       for (const client of clients)
         await ring.time.run(client.send('DYN.POLICY', 'quorum-strict', 'yes'));
       // The first request holds the slot's lock, so the other two form one batch.

@@ -16,7 +16,9 @@ describe('a new coordinator with the metadata of a deleted collection, but no el
     // The first node takes over this key if the third fails.
     let key = '';
     for (let at = 0; key === ''; at += 1) {
-      const { owners } = await ring.run(0, 'DYN.EXPLAIN', `k${at}`);
+      const { owners } = (await ring.run(0, 'DYN.EXPLAIN', `k${at}`)) as {
+        owners: { node: string }[];
+      };
       if (owners.map(({ node }) => node).join() === 'n3,n1,n2') key = `k${at}`;
     }
     ring.cut(2, 0);
@@ -31,7 +33,7 @@ describe('a new coordinator with the metadata of a deleted collection, but no el
     await ring.time.advance(3000);
 
     // Read repair is optional: a node skips it under load, or while the key has an open proposal.
-    Replica.prototype.mergeIfFits = () => undefined;
+    Replica.prototype.mergeIfFits = (_, incoming) => incoming;
     // A request that is refused after its quorum read writes nothing back either.
     const connection = ring.connect(0);
     await ring.time.run(connection.send('DYN.QUORUM', 'W', 3));
