@@ -111,7 +111,7 @@ export class BlockedCommand {
     this.#args = args;
     this.#keys = request.keys;
     this.#pollIntervalMs = command.pollIntervalOf?.(args);
-    // Another client's empty read says nothing about what a polling request would find.
+    // A polling request makes its own first attempt, because it can match data that others skip.
     this.#isPollDue = this.#pollIntervalMs !== undefined && !hasTried;
     this.#wait = call.deps.keyspace.waits.begin(request, hasTried);
     call.session.wait = { on: 'first-attempt', end: this.#end };

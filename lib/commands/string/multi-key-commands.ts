@@ -85,7 +85,7 @@ const msetex: Handler = (call, args) => {
   const keys = msetexKeys(args);
   const options = new OptionReader(args, 2 + 2 * keys.length);
   const { condition, expireAtMs } = parseSetOptions(call, options, 'msetex');
-  // Unlike SET, Redis announces the expiry time first.
+  // Redis publishes the `expire` event before `set` here, the reverse of the order for SET.
   const events =
     expireAtMs === 'keep' || expireAtMs === 0 ? undefined : [keyEvents.expire, keyEvents.set];
   const setKey = (key: Buffer, at: number): MaybePromise<unknown> =>

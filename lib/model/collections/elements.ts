@@ -86,7 +86,7 @@ export class Elements {
     return this.#store.primary;
   }
 
-  /** See `ElementStore.expiring`. The values may be cut after their headers. */
+  /** See `ElementStore.expiring`. Values may be truncated to their expiry headers. */
   get expiring(): RankIndex | undefined {
     return this.#store.expiring;
   }

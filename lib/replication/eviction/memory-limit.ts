@@ -16,7 +16,7 @@ import { UsageExchange } from './usage-exchange.ts';
 import type { Access, AccessKind, Pressure } from './usage-messages.ts';
 
 const tickMs = 50;
-/** Beyond this share of the limit, writes wait for the evictor. */
+/** Writes wait for eviction while the data size exceeds `maxmemory` times this factor. */
 const waitShare = 1.02;
 /** Writes are pipelined only while those in flight amount to less than this share. */
 const inFlightShare = 0.04;
@@ -96,7 +96,7 @@ export class MemoryLimit {
     await this.evictor.stop();
   }
 
-  /** Reports a client's access to the key's owners. */
+  /** Notifies the key's owners that a client has accessed the key. */
   record(db: number, key: Buffer, kind: AccessKind, value = 0): void {
     if (!this.#isTracking) return;
     const id = idOf(db, this.#deps.locator.hashOf(key));
@@ -134,7 +134,7 @@ export class MemoryLimit {
     return this.#table;
   }
 
-  /** Returns what this node knows about a key that it owns. Without tracking, no key is idle. */
+  /** Returns the access statistics of a key that this node owns. Idle time is 0 if untracked. */
   usageOf(db: number, key: Buffer, writtenAtMs: number): { idleMs: number; frequency: number } {
     const nowMs = this.#deps.system.clock.wallMs();
     const sinceMs = this.#isTracking ? Math.max(writtenAtMs, this.#trackedSinceMs) : nowMs;
