@@ -1,7 +1,8 @@
 /**
  * Runs the server's acceptors and proposers without the rest of a node, which allows far harsher
  * schedules. All nodes compete to increment overlapping sets of slots, while messages are lost,
- * repeated and reordered and processes crash. Each version of a slot must have only one author.
+ * repeated and reordered and processes crash. The slots have the same or different owners. Each
+ * version of a slot must have only one author.
  */
 
 import { emptyBytes } from '../../lib/base/bytes.ts';
@@ -33,7 +34,7 @@ import { randomStream } from './seeded-random.ts';
 import type { SimOutcome } from './simulate.ts';
 import { VirtualTime } from './virtual-time.ts';
 
-const allSlots = [0, 1, 2];
+const allSlots = [0, 1, 2, 3];
 const attemptsPerNode = 25;
 const callTimeoutMs = 60;
 
@@ -43,7 +44,8 @@ class Model {
   readonly time: VirtualTime;
   readonly random: SeededRandom;
   readonly nodes: readonly ModelNode[];
-  readonly voters: OwnerSets;
+  /** The owners of each slot. */
+  readonly voters: readonly OwnerSets[];
   readonly failures: string[] = [];
   /** The proposal that has written each version of each slot. */
   readonly authors = new Map<string, number>();
@@ -54,9 +56,22 @@ class Model {
     this.time = new VirtualTime(seed, { shuffled: true });
     this.random = randomStream(seed, 'consensus');
     this.#lossRate = this.random.pick([0, 0.1, 0.3]);
-    const members = [...new Array(this.random.pick([2, 3, 3, 3, 5])).keys()];
-    this.voters = [members];
+    const members = [...new Array(this.random.pick([2, 3, 3, 5, 5, 5])).keys()];
+    const everyone = [members];
+    const hasGroups = members.length === 5 && this.random.chance(0.8);
+    this.voters = allSlots.map(() =>
+      hasGroups ? [this.random.shuffled(members).slice(0, 3)] : everyone,
+    );
     this.nodes = members.map((member) => new ModelNode(this, member));
+  }
+
+  readonly votersOf = (slot: number): OwnerSets => this.voters[slot] ?? [];
+
+  /** Returns the slot's newest version on a random majority of its owners. */
+  readQuorum(slot: number): number {
+    const [owners = []] = this.votersOf(slot);
+    const majority = this.random.shuffled(owners).slice(0, owners.length / 2 + 1);
+    return Math.max(...majority.map((owner) => this.nodes[owner]?.versions[slot] ?? 0));
   }
 
   send(from: number, to: number, message: OrderedMessage): Deferred<CallResult> {
@@ -115,7 +130,9 @@ class ModelNode {
         reserve: (ballot) => {
           this.#ceiling = Math.max(this.#ceiling, ballot);
         },
-        add: (proposal) => void this.#logged.set(proposal.id, proposal),
+        add: (proposals) => {
+          for (const proposal of proposals) this.#logged.set(proposal.id, proposal);
+        },
         remove: ({ id }) => void this.#logged.delete(id),
       },
       trees: { complete: true, slot: (slot) => ({ low: this.versions[slot] ?? 0, high: 0 }) },
@@ -137,7 +154,8 @@ class ModelNode {
     this.#proposer = new Proposer({
       ...{ self, system, acceptor },
       layout: () => 1,
-      votersOf: () => model.voters,
+      votersOf: model.votersOf,
+      canRecoverSeparately: () => true,
       call: (member, request) => send(member, { settled: [], request }),
       settle: (member, id) => void send(member, { settled: [id], request: { op: 'settle' } }),
     });
@@ -165,7 +183,7 @@ class ModelNode {
   }
 
   async #transact(slots: readonly number[]): Promise<void> {
-    const { acknowledged, failures, nodes, random, voters } = this.#model;
+    const { acknowledged, failures, random, votersOf } = this.#model;
     const [proposer, holdings] = [this.#proposer, this.#holdings];
     const before = [...acknowledged];
     const heldBallots = (): number[] => slots.map((slot) => holdings.ballotOf(slot, 0));
@@ -177,18 +195,16 @@ class ModelNode {
         lookUps: [],
         lookBackMs: 0,
       });
-      holdings.record(election, election.votes.get(this.#self), () => voters, {
+      holdings.record(election, election.votes.get(this.#self), votersOf, {
         generation: 0,
         nowMs: 0,
       });
       claim = election.claim;
     }
-    const sources = heldBallots().includes(0)
-      ? random.shuffled(nodes).slice(0, nodes.length / 2 + 1)
-      : [this];
-    const writes = slots.map(
-      (slot): Write => [slot, 1 + Math.max(...sources.map(({ versions }) => versions[slot] ?? 0))],
-    );
+    const isComplete = !heldBallots().includes(0) && slots.every((slot) => this.#owns(slot));
+    const read = (slot: number): number =>
+      isComplete ? (this.versions[slot] ?? 0) : this.#model.readQuorum(slot);
+    const writes = slots.map((slot): Write => [slot, 1 + read(slot)]);
     if (random.chance(0.25)) {
       await proposer.confirm(claim);
       if (writes.some(([slot, next]) => next <= (before[slot] ?? 0)))
@@ -213,8 +229,12 @@ class ModelNode {
       const name = `version ${version} of slot ${slot}`;
       if ((authors.get(name) ?? id) !== id) failures.push(`two proposals have written ${name}`);
       authors.set(name, id);
-      this.versions[slot] = Math.max(version, this.versions[slot] ?? 0);
+      if (this.#owns(slot)) this.versions[slot] = Math.max(version, this.versions[slot] ?? 0);
     }
+  }
+
+  #owns(slot: number): boolean {
+    return this.#model.votersOf(slot).some((owners) => owners.includes(this.#self));
   }
 }
 

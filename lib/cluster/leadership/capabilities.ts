@@ -63,6 +63,8 @@ const capabilityNames = [
   'piecewise-values',
   // Field expiry, eviction and the commands added since Redis 7.0.
   'redis-8',
+  // Separate recovery of proposals.
+  'version-0.4',
 ] as const;
 export type Capability = (typeof capabilityNames)[number];
 

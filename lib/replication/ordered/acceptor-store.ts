@@ -121,10 +121,12 @@ export class AcceptorStore implements AcceptorLog {
     return this.#raising;
   }
 
-  add(proposal: Proposal, changedSlots: readonly number[]): Deferred<void> {
-    const key = this.#keys.get(proposal.id) ?? this.#freeKeys.pop() ?? keyOf(this.#nextRow++);
-    this.#keys.set(proposal.id, key);
-    const changes = [this.#encode(key, writeProposal(newRow(proposalBytes(proposal)), proposal))];
+  add(proposals: readonly Proposal[], changedSlots: readonly number[]): Deferred<void> {
+    const changes = proposals.map((proposal) => {
+      const key = this.#keys.get(proposal.id) ?? this.#freeKeys.pop() ?? keyOf(this.#nextRow++);
+      this.#keys.set(proposal.id, key);
+      return this.#encode(key, writeProposal(newRow(proposalBytes(proposal)), proposal));
+    });
     for (const slot of changedSlots) this.#unsaved.add(1 + Math.floor(slot / slotsPerRow));
     if (this.#unsaved.size === 0) return this.#store.write(changes);
     const numbers = [...this.#unsaved];

@@ -26,8 +26,8 @@ export interface SavedAcceptor {
 export interface AcceptorLog {
   /** Durably raises the ballot ceiling to at least `ballot`, so that promises survive a restart. */
   reserve(ballot: number): MaybePromise<void>;
-  /** Stores a proposal together with the accepted ranks of `changedSlots`. */
-  add(proposal: Proposal, changedSlots: readonly number[]): MaybePromise<void>;
+  /** Atomically stores proposals and the accepted ranks of `changedSlots`. */
+  add(proposals: readonly Proposal[], changedSlots: readonly number[]): MaybePromise<void>;
   remove(proposal: Proposal): void;
 }
 
@@ -92,6 +92,10 @@ export class Acceptor {
         return this.core.allows(request.claim) ? ok : this.#preempted(request.claim);
       case 'accept':
         return this.#accept(request.proposal, request.isDecisive, from);
+      case 'recover':
+        return this.core.allows(request.claim)
+          ? andThen(this.#log(request.claim, request.proposals, from), toOk)
+          : this.#preempted(request.claim);
       default:
         return this.#learn(request.id, request.proposal);
     }
@@ -149,11 +153,9 @@ export class Acceptor {
 
   #accept(proposal: Proposal, isDecisive: boolean, from: number): MaybePromise<OrderedResponse> {
     if (!this.core.allows(proposal)) return this.#preempted(proposal);
-    const changedSlots = this.core.accept(proposal);
-    const logged = this.#deps.log.add(proposal, changedSlots);
-    const held = this.held.get(proposal.id) ?? this.#hold(proposal, from);
-    if (changedSlots.length > 0) this.#dropSuperseded();
+    const logged = this.#log(proposal, [proposal], from);
     if (!isDecisive) return andThen(logged, toOk);
+    const held = this.held.get(proposal.id) as HeldProposal;
     // The log is written in order, so the records cannot be stored without the proposal. Until it
     // is stored, a crash would undo the acceptance, so votes must not call it chosen.
     const applied = this.#applyHeld(held);
@@ -161,6 +163,14 @@ export class Acceptor {
       held.isChosen = true;
       return applied.then(toOk);
     });
+  }
+
+  #log(claim: Claim, proposals: readonly Proposal[], from: number): MaybePromise<void> {
+    const changedSlots = this.core.accept(claim);
+    const logged = this.#deps.log.add(proposals, changedSlots);
+    for (const proposal of proposals) if (!this.held.has(proposal.id)) this.#hold(proposal, from);
+    if (changedSlots.length > 0) this.#dropSuperseded();
+    return logged;
   }
 
   #learn(id: number, proposal: Proposal | undefined): MaybePromise<OrderedResponse> {
@@ -173,13 +183,12 @@ export class Acceptor {
     return this.#applyHeld(held).then(toOk);
   }
 
-  #hold(proposal: Proposal, sender: number | undefined): HeldProposal {
+  #hold(proposal: Proposal, sender: number | undefined): void {
     const shown = proposal.hiddenSlots.length > 0 ? new Deferred<void>() : undefined;
     if (shown !== undefined) this.#deps.hide(proposal.hiddenSlots, shown);
     const sinceMs = this.#deps.clock.monotonicMs();
     const held = { proposal, sinceMs, sender, shown, isChosen: false, applied: undefined };
     this.held.set(proposal.id, held);
-    return held;
   }
 
   #dropSuperseded(): void {

@@ -95,6 +95,7 @@ export class Consensus {
       acceptor: this.acceptor,
       layout,
       votersOf: this.voters.of,
+      canRecoverSeparately: () => ring.allSupport('version-0.4'),
       call: (member, request) => this.#call(member, request),
       settle: (member, id) => this.#settle(member, id),
     });
@@ -107,7 +108,8 @@ export class Consensus {
       const message = decodeOrderedMessage(pooledCopy(body));
       const { op } = message.request;
       checkPeer(from, op === 'prepare' || op === 'confirm' ? 'read' : 'keep');
-      if (op === 'accept' && (store.space.isFull || !hasSpaceFor(store.space, 2 * body.length)))
+      const isLogged = op === 'accept' || op === 'recover';
+      if (isLogged && (store.space.isFull || !hasSpaceFor(store.space, 2 * body.length)))
         throw new StoreError('full');
       this.#scheduleSweep();
       return andThen(

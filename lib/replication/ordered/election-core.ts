@@ -26,21 +26,28 @@ export interface ElectionResult {
   readonly isMixed: boolean;
 }
 
-/** See the rule "proposal recovery". `owns` tells which voters count for a slot. */
+/**
+ * See the rule "proposal recovery". A voter also reports ballots for slots that it does not own,
+ * because it logs whole proposals. Those ballots supersede lower ones too, or two proposals that
+ * only such voters hold would both be recovered.
+ */
 export function countVotes(
   slots: readonly number[],
   votes: ReadonlyMap<number, Vote>,
   owns: (member: number, slot: number) => boolean,
 ): ElectionResult {
   const highest = new Map<number, Rank>();
+  const firstOfOwners = new Map<number, Rank>();
   let isMixed = false;
   for (const [member, vote] of votes) {
     for (const [at, slot] of slots.entries()) {
       const accepted = vote.slots[at];
-      if (accepted === undefined || !owns(member, slot)) continue;
-      const other = highest.get(slot) ?? accepted;
-      isMixed ||= outranks(accepted, other) || outranks(other, accepted);
-      if (!outranks(other, accepted)) highest.set(slot, accepted);
+      if (accepted === undefined) continue;
+      if (!outranks(highest.get(slot) ?? accepted, accepted)) highest.set(slot, accepted);
+      if (!owns(member, slot)) continue;
+      const first = firstOfOwners.get(slot) ?? accepted;
+      firstOfOwners.set(slot, first);
+      isMixed ||= outranks(accepted, first) || outranks(first, accepted);
     }
   }
   const open = new Map<number, ReportedProposal>();
@@ -54,7 +61,25 @@ export function countVotes(
   return { open: [...open.values()], isMixed };
 }
 
-/** Open proposals are proposed again as one, because accepting the first would supersede the rest. */
+/**
+ * Gives open proposals the ballots of a claim that covers them all. Each keeps its own slots, so that
+ * only a node that has won one of those slots, and so has seen the proposal, can supersede it.
+ */
+export function renewProposals(
+  claim: Claim,
+  open: readonly ReportedProposal[],
+  newId: () => number,
+): readonly Proposal[] {
+  const ballotOf = new Map(claim.slots.map((slot, at) => [slot, claim.ballots[at] ?? 0]));
+  return open.map(({ proposal }) => ({
+    ...proposal,
+    id: newId(),
+    layout: claim.layout,
+    ballots: proposal.slots.map((slot) => ballotOf.get(slot) ?? 0),
+  }));
+}
+
+/** Takes the place of `renewProposals` while a member runs 0.3.0, which accepts only one at a time. */
 export function mergeProposals(
   id: number,
   claim: Claim,

@@ -7,6 +7,7 @@
  *     confirm    claim
  *     accept     u8 isDecisive | proposal
  *     learn      varint layout | proposal id u48 | proposal, unless the receiver has accepted it
+ *     recover    claim | list of proposals
  *   claim      varint layout | list of (varint slot | ballot u48)
  *   proposal   id u48 | claim | list of hidden slots | length-prefixed payload (payload.ts)
  *
@@ -46,6 +47,8 @@ export type OrderedRequest =
   | { readonly op: 'confirm'; readonly claim: Claim }
   /** With `isDecisive`, the receiver completes a majority and so applies the proposal at once. */
   | { readonly op: 'accept'; readonly proposal: Proposal; readonly isDecisive: boolean }
+  /** Accepts the ballots of the claim and all the proposals, which use those ballots, or nothing. */
+  | { readonly op: 'recover'; readonly claim: Claim; readonly proposals: readonly Proposal[] }
   /** Applies a chosen proposal. `layout` is the sender's. */
   | {
       readonly op: 'learn';
@@ -89,7 +92,7 @@ export type OrderedResponse =
   | { readonly status: 'ok' | 'other-layout' | 'unknown-proposal' };
 
 const version = 1;
-const ops = ['settle', 'prepare', 'confirm', 'accept', 'learn'] as const;
+const ops = ['settle', 'prepare', 'confirm', 'accept', 'learn', 'recover'] as const;
 const statuses = ['ok', 'vote', 'preempted', 'other-layout', 'unknown-proposal'] as const;
 const maxDurationMs = 2 ** 31 - 1;
 
@@ -109,6 +112,8 @@ export function encodeOrderedMessage({ settled, request }: OrderedMessage): Buff
     writeList(writer, request.lookUps, ({ origin, sequence }) => writer.u48(origin).u48(sequence));
   } else if (request.op === 'accept') writer.byte(Number(request.isDecisive));
   else if (request.op === 'learn') writer.varint(request.layout).u48(request.id);
+  else if (request.op === 'recover')
+    writeList(writer, request.proposals, (one) => writeProposal(writer, one));
   if (proposal !== undefined) writeProposal(writer, proposal);
   return writer.finish();
 }
@@ -130,6 +135,8 @@ function readRequest(reader: ByteReader): OrderedRequest {
       return { op, claim: readClaim(reader) };
     case 'accept':
       return { op, isDecisive: reader.byte() === 1, proposal: readProposal(reader) };
+    case 'recover':
+      return { op, claim: readClaim(reader), proposals: readList(reader, readProposal) };
     case 'learn':
       return {
         op,

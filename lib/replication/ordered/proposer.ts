@@ -11,7 +11,7 @@ import type { Acceptor } from './acceptor.ts';
 import { claimOf } from './acceptor.ts';
 import type { Claim, Proposal } from './acceptor-core.ts';
 import type { OwnerSets } from './election-core.ts';
-import { countVotes, mergeProposals } from './election-core.ts';
+import { countVotes, mergeProposals, renewProposals } from './election-core.ts';
 import type { OrderedRequest, Prepare, ReportedProposal, Vote } from './ordered-messages.ts';
 import type { CallResult, RoundOptions } from './round.ts';
 import { Round, RoundFailure } from './round.ts';
@@ -23,6 +23,8 @@ export interface ProposerDeps {
   layout(): number;
   /** The slot's voters in each active layout. Equal results must be the same object. */
   votersOf(slot: number): OwnerSets;
+  /** True if all members understand the `recover` request. */
+  canRecoverSeparately(): boolean;
   /** Calls a member, which may be this node. Never rejects. */
   call(member: number, request: OrderedRequest): Deferred<CallResult>;
   /** Tells a member that a majority has applied the proposal. It may be delayed or lost. */
@@ -167,18 +169,20 @@ export class Proposer {
 
   /**
    * Runs an election on all slots of the open proposals, and proposes them again under the new
-   * ballots.
+   * ballots. They are accepted together, because accepting one would supersede the others.
    */
   async #recover(slots: Set<number>): Promise<void> {
-    for (;;) {
-      const claim = this.#newClaim([...slots]);
-      const { open } = await this.#prepare(claim, false, noLookUps);
-      for (const { proposal } of open) for (const slot of proposal.slots) slots.add(slot);
-      if (slots.size > claim.slots.length) continue;
-      await this.propose(mergeProposals(this.#deps.system.random.u48(), claim, open), 0, noop);
-
-      return;
-    }
+    const newId = (): number => this.#deps.system.random.u48();
+    const claim = this.#newClaim([...slots]);
+    const { open } = await this.#prepare(claim, false, noLookUps);
+    for (const { proposal } of open) for (const slot of proposal.slots) slots.add(slot);
+    if (slots.size > claim.slots.length) return this.#recover(slots);
+    if (!this.#deps.canRecoverSeparately())
+      return this.propose(mergeProposals(newId(), claim, open), 0, noop);
+    const proposals = renewProposals(claim, open, newId);
+    const sets = this.votersOf(claim.slots);
+    await this.#broadcast({ op: 'recover', claim, proposals }, { sets }).quorum;
+    await Promise.all(proposals.map((proposal) => this.#spread(proposal)));
   }
 
   /**

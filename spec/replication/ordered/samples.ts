@@ -35,6 +35,7 @@ export const sampleMessages: readonly OrderedMessage[] = [
   { settled: [], request: { op: 'confirm', claim } },
   { settled: [3], request: { op: 'accept', proposal: sampleProposal, isDecisive: true } },
   { settled: [], request: { op: 'learn', layout: 3, id: 77, proposal: undefined } },
+  { settled: [], request: { op: 'recover', claim, proposals: [sampleProposal, sampleProposal] } },
 ];
 
 export const sampleResponses: readonly OrderedResponse[] = [
