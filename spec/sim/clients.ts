@@ -133,6 +133,13 @@ export class SimClients implements IssuedOperations, OperationHistory {
     return this.#increments.get(key) ?? 0;
   }
 
+  undecidedSinceMs(key: string): number {
+    const undecided = this.changesOf(key).find(
+      ({ state }) => state === 'open' || state === 'uncertain',
+    );
+    return undecided?.startedAtMs ?? Number.POSITIVE_INFINITY;
+  }
+
   changesOf(key: string): readonly TrackedOperation[] {
     return this.#changes.get(key) ?? [];
   }

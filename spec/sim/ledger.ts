@@ -44,6 +44,8 @@ export interface IssuedOperations {
   /** True if the operation must produce at most one write. */
   writesOnce(operation: number): boolean;
   incrementsStarted(key: string): number;
+  /** When the oldest operation started that may still change the key, or infinity if there is none. */
+  undecidedSinceMs(key: string): number;
 }
 
 const hintTargetBytes = 20;
@@ -68,13 +70,13 @@ interface DiskState {
    */
   floor: Timestamp;
   lastTimestamp: Timestamp;
-  /** The value of `lastTimestamp` before the current batch. */
-  timestampBeforeBatch: Timestamp;
+  /** The values of `lastTimestamp` after earlier batches. */
+  readonly earlier: { readonly timestamp: Timestamp; readonly sinceMs: number }[];
 }
 
 export interface LedgerOptions {
   readonly siblingLimit: number;
-  /** Ordered commit stores records once they are chosen, which may not be in timestamp order. */
+  /** Ordered commit stores a record once it is chosen, which can be long after its execution. */
   readonly isStrict?: boolean;
   nowMs(): number;
   /** True if the node may delete its whole record of the key. */
@@ -125,13 +127,13 @@ export class WriteLedger {
     { host, disk, hasLeft }: WatchedMachine,
     onBatch: (changes: readonly RowChange[]) => void,
   ): void {
-    const watched = {
+    const watched: DiskState = {
       node: host,
       disk,
       openings: 0,
       floor: 0,
       lastTimestamp: 0,
-      timestampBeforeBatch: 0,
+      earlier: [],
     };
     disk.onBatch = (changes) => {
       if (hasLeft?.() === true) return;
@@ -188,8 +190,6 @@ export class WriteLedger {
 
   #checkBatch(watched: DiskState, changes: readonly RowChange[]): void {
     const newer = new Map<string, Buffer | undefined>();
-    // Timestamps may be out of order within a batch: a transaction can write A, B and A again.
-    watched.timestampBeforeBatch = watched.lastTimestamp;
     for (const { key, row } of changes) {
       const family = key[0];
       if (family === keyFamilies.meta) this.#recordFlush(mapKey(key), row);
@@ -202,6 +202,9 @@ export class WriteLedger {
       if (isRepair) this.#options.mark('corrupt record repaired');
       this.#checkChange(watched, name, old, next);
     }
+    // Timestamps may be out of order within a batch: a transaction can write A, B and A again.
+    if (watched.lastTimestamp !== watched.earlier.at(-1)?.timestamp)
+      watched.earlier.push({ timestamp: watched.lastTimestamp, sinceMs: this.#options.nowMs() });
   }
 
   #recordHint(name: string): void {
@@ -253,7 +256,7 @@ export class WriteLedger {
       if (isMine && !coversDot(old.vv, sibling.dot)) {
         write.host ??= watched.node;
         if (known === undefined) {
-          this.#checkTimestamp(watched, where, write);
+          this.#checkTimestamp(watched, where, key, write);
           write.madeInHint = name.startsWith('h');
           this.#checkSiblingLimit(where, write, [old, next]);
         }
@@ -343,14 +346,18 @@ export class WriteLedger {
     }
   }
 
-  #checkTimestamp(watched: DiskState, where: string, { dot }: KnownWrite): void {
-    const isInOrder = !this.#options.isStrict && !this.restored.has(watched.node);
-    if (isInOrder && dot.timestamp <= watched.timestampBeforeBatch) {
+  /** A write must be later than all that its node had stored when the write can first have executed. */
+  #checkTimestamp(watched: DiskState, where: string, key: string, { dot }: KnownWrite): void {
+    const executedAtMs = this.#options.isStrict
+      ? this.#issued.undecidedSinceMs(key)
+      : Number.POSITIVE_INFINITY;
+    const before =
+      watched.earlier.findLast(({ sinceMs }) => sinceMs < executedAtMs)?.timestamp ?? 0;
+    if (dot.timestamp <= before && !this.restored.has(watched.node))
       this.#reportViolation(
         'I25',
-        `${where}: timestamp ${dot.timestamp} was issued after ${watched.timestampBeforeBatch}`,
+        `${where}: timestamp ${dot.timestamp} was issued after ${before}`,
       );
-    }
     watched.lastTimestamp = Math.max(watched.lastTimestamp, dot.timestamp);
   }
 
