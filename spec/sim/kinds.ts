@@ -16,6 +16,7 @@ import {
   linearScenarioOf,
   linearScenarios,
 } from './linear-plan.ts';
+import { simulateListAppend } from './list-append.ts';
 import { simulateLongWork } from './long-work.ts';
 import { simulateMultiKey } from './multi-key.ts';
 import { simulateOverwrites } from './overwrites.ts';
@@ -49,6 +50,7 @@ const workloads = {
   fencing: (seed: number) => simulateLinear(createFencingPlan(seed)),
   imports: simulateImports,
   'late-proposals': (seed: number) => simulateLinear(createLateProposalPlan(seed)),
+  'list-append': simulateListAppend,
   'long-work': simulateLongWork,
   'multi-key': simulateMultiKey,
   overwrites: simulateOverwrites,

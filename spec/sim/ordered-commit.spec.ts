@@ -12,6 +12,7 @@ describe('ordered commit', () => {
   for (const [kind, runs, title] of [
     ['consensus', 100, 'gives each version of a slot one author'],
     ['fencing', 12, 'is linearizable under overlapping faults'],
+    ['list-append', 8, 'serializes transactions across groups while links break'],
     ['late-proposals', 6, 'keeps an expired key expired'],
     ['long-work', 8, 'waits for a node that has announced long work'],
     ['failovers', 12, 'hides one fault from the clients of other nodes'],
@@ -133,6 +134,22 @@ describe('ordered commit', () => {
   });
 
   for (const strict of ['yes', 'no']) {
+    it(`never runs a read after the write that follows it in a pipeline (strict: ${strict})`, async () => {
+      const { ring } = await startRing(3, strict);
+      const [coordinator = '', , client = ''] = (await ring.run(
+        0,
+        'DYN.RING',
+        'OWNERS',
+        'k',
+      )) as string[];
+      const [from = 0, to = 0] = [coordinator, client].map((host) => Number(host.slice(1)) - 1);
+      await ring.run(to, 'RPUSH', 'k', 'a', 'b', 'c', 'd');
+      const connection = ring.connect(to);
+      ring.cut(from, to);
+      const replies = [connection.send('LRANGE', 'k', 0, 1), connection.send('LTRIM', 'k', 2, -1)];
+      expect(await ring.time.run(Promise.all(replies))).to.deep.equal([['a', 'b'], '+OK']);
+    });
+
     it(`does not retry a script whose own error resembles a refusal (strict: ${strict})`, async () => {
       const { ring } = await startRing(5, strict);
       const script = "redis.call('INCR', KEYS[1]) return redis.error_reply(ARGV[1])";

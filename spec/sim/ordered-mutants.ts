@@ -77,6 +77,66 @@ export const orderedMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'ordered-merges-recovered',
+    why: 'a recovered proposal is superseded through a slot of another one',
+    spec: 'spec/replication/ordered/recovery.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/ordered/proposer.ts',
+        find: '!this.#deps.canRecoverSeparately()',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'ordered-ignores-other-groups',
+    why: 'two proposals on one slot are both recovered, because only other groups hold them',
+    spec: 'spec/replication/ordered/recovery.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/ordered/election-core.ts',
+        find: 'if (accepted === undefined) continue;',
+        replace: 'if (accepted === undefined || !owns(member, slot)) continue;',
+      },
+    ],
+  },
+  {
+    name: 'write-overtakes-read',
+    why: 'a pipelined write starts while an earlier read of its key may still be retried',
+    only: 'list-append',
+    edits: [
+      {
+        file: 'lib/commands/session/keys-in-flight.ts',
+        find: 'this.#hasReads && isRead !== true',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'strict-reads-overlap',
+    why: 'of two pipelined reads of a string, the later one returns the older value',
+    only: 'list-append',
+    edits: [
+      {
+        file: 'lib/commands/session/keys-in-flight.ts',
+        find: 'isUnique: isStrict',
+        replace: 'isUnique: false',
+      },
+    ],
+  },
+  {
+    name: 'ordered-timestamps-go-back',
+    why: 'ordered writes take their timestamps from the wall clock alone',
+    only: 'usual',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/claimer.ts',
+        find: '    this.#onClaimed(batch);',
+        replace: 'this.#deps.replica.dotSource.clock.repeatFrom(0, () => this.#onClaimed(batch));',
+      },
+    ],
+  },
+  {
     name: 'ordered-always-complete',
     why: 'a coordinator trusts a copy that lacks writes',
     only: 'consensus',

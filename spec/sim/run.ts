@@ -15,6 +15,7 @@
  *                    linear: linearizability tests (linear-plan.ts); for a single scenario, use
  *                      linear-healthy, -crowd, -pauses, -restarts, -clocks or -distances
  *                    fencing, failovers, late-proposals: strict mode (strict-plan.ts)
+ *                    list-append: serializability of strict transactions (list-append.ts)
  *                    consensus: the protocol of ordered commit on its own (consensus.ts)
  *                    bootstrap: create a ring from partial DNS answers
  *                    databases: raise the number of databases (databases.ts)

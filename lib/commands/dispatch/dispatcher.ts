@@ -253,11 +253,8 @@ export class Dispatcher implements Dispatch {
     args: readonly Buffer[],
   ): MaybePromise<Reply> {
     const keys = entry.keysOf(args);
-    const route = routeOf(
-      entry.isScript ? 'transaction' : entry.pathOf(args),
-      keys,
-      this.#deps.cluster.routingVersion(),
-    );
+    const isStrict = session.strict ?? this.#coordinator.quorum(session.db).strict;
+    const route = routeOf(entry, args, keys, this.#deps.cluster.routingVersion(), isStrict);
     session.inFlight ??= new KeysInFlight();
     const { inFlight } = session;
     const predecessors = inFlight.barrierFor(route, keys);

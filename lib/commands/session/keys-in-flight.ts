@@ -8,12 +8,16 @@
  * Otherwise the later command waits, while commands on other keys proceed. The database is not
  * tracked, because SELECT never overlaps other commands.
  *
+ * A write also waits for earlier reads on the same path. If their replies are lost, the write is
+ * answered from its receipt or reported as uncertain, but a read runs again and would see the write.
+ *
  * Keys are compared by hash. A collision only causes unnecessary waiting.
  */
 
 import { ChainedHashTable, type HashTableItem } from '../../base/chained-hash-table.ts';
 import { addListener, Deferred, type Listener } from '../../base/maybe-promise.ts';
 import { slotOf } from '../../model/ring/slots.ts';
+import type { CommandEntry } from '../core/command.ts';
 import type { AccessPath } from '../metadata/command-metadata.ts';
 
 /** Commands with the same access path and routing version cannot overtake each other. */
@@ -21,23 +25,29 @@ export interface CommandRoute {
   readonly path: AccessPath;
   /** See `ClusterDeps.routingVersion`. */
   readonly routingVersion: number;
-  /** True for a write to several slots. Its route depends on all of them, so it shares it with none. */
+  /** True if the command can overtake, or be overtaken by, any other one on its keys. */
   readonly isUnique?: boolean;
+  readonly isRead?: boolean;
 }
 
 export function routeOf(
-  path: AccessPath,
+  entry: Pick<CommandEntry, 'isScript' | 'mayWrite' | 'pathOf'>,
+  args: readonly Buffer[],
   keys: readonly Buffer[],
   routingVersion: number,
+  isStrict: boolean,
 ): CommandRoute {
+  const path = entry.isScript ? 'transaction' : entry.pathOf(args);
+  // Concurrent quorum reads can ask different owners, so the later one can return the older value.
+  if (path === 'read') return { path, routingVersion, isUnique: isStrict, isRead: true };
   // A refused MSET or DEL is repeated key by key, and later commands must stay behind that too.
   if (keys.length > 1 && (path === 'overwrite' || path === 'change'))
-    return { path, routingVersion, isUnique: true };
+    return { path, routingVersion, isUnique: true, isRead: false };
   const [first] = keys;
-  const slot =
-    path !== 'read' && first !== undefined && keys.length > 1 ? slotOf(first) : undefined;
+  // The route of a command on several slots depends on all of them.
+  const slot = first !== undefined && keys.length > 1 ? slotOf(first) : undefined;
   const isUnique = slot !== undefined && keys.some((key) => slotOf(key) !== slot);
-  return { path, routingVersion, isUnique };
+  return { path, routingVersion, isUnique, isRead: !entry.mayWrite };
 }
 
 /**
@@ -72,6 +82,7 @@ class InFlightGroup implements HashTableItem<InFlightGroup>, Listener<unknown> {
   #barrier: Deferred<void> | undefined;
   #drained: Deferred<void> | undefined;
   #pendingCount = 0;
+  #hasReads = false;
 
   constructor(hash32: number, route: CommandRoute, all: ChainedHashTable<InFlightGroup>) {
     this.hash32 = hash32;
@@ -84,17 +95,23 @@ class InFlightGroup implements HashTableItem<InFlightGroup>, Listener<unknown> {
    * a barrier start in the same tick, so they are routed identically.
    */
   barrierFor(route: CommandRoute): Deferred<void> | undefined {
-    if (this.hasRoute(route)) return this.#barrier;
+    if (this.admits(route)) return this.#barrier;
     this.#drained ??= new Deferred();
     return this.#drained;
   }
 
-  hasRoute({ path, routingVersion, isUnique }: CommandRoute): boolean {
+  admits({ path, routingVersion, isUnique, isRead }: CommandRoute): boolean {
     if (isUnique === true || this.route.isUnique === true) return false;
+    if (this.#hasReads && isRead !== true) return false;
     return path === this.route.path && routingVersion === this.route.routingVersion;
   }
 
-  join(reply: PromiseLike<unknown>, barrier: Deferred<void> | undefined): void {
+  join(
+    route: CommandRoute,
+    reply: PromiseLike<unknown>,
+    barrier: Deferred<void> | undefined,
+  ): void {
+    this.#hasReads ||= route.isRead === true;
     this.#pendingCount += 1;
     addListener(reply, this);
     if (barrier === undefined || barrier === this.#barrier) return;
@@ -167,8 +184,8 @@ export class KeysInFlight {
       const hash32 = hashOf(key);
       const latest = this.#latest(hash32);
       const group =
-        latest?.hasRoute(route) === true ? latest : this.#startGroup(hash32, route, latest);
-      group.join(reply, barrier);
+        latest?.admits(route) === true ? latest : this.#startGroup(hash32, route, latest);
+      group.join(route, reply, barrier);
     }
   }
 

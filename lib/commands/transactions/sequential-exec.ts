@@ -60,7 +60,7 @@ async function start(
       pending = [];
     }
     const keys = entry.keysOf(args);
-    const route = routeOf(entry.pathOf(args), keys, deps.cluster.routingVersion());
+    const route = routeOf(entry, args, keys, deps.cluster.routingVersion(), false);
     const barrier = overlaps ? inFlight?.barrierFor(route, keys) : undefined;
     // Wait here, so that nothing after the batch starts until all of its commands have started.
     if (barrier !== undefined) await barrier;
