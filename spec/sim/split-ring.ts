@@ -54,8 +54,13 @@ export class SplitRing {
 
   async split(): Promise<void> {
     await this.ring.time.advance(200);
-    this.#forEachLink((from, to) => this.ring.cut(from, to));
+    this.cut();
     await this.ring.time.advance(2000);
+  }
+
+  /** Like `split`, but does not wait for the nodes to notice. */
+  cut(): void {
+    this.#forEachLink((from, to) => this.ring.cut(from, to));
   }
 
   reconnect(): void {

@@ -1,12 +1,15 @@
 /**
  * Implements FLUSHDB and FLUSHALL across the ring (rule: flush by timestamp). A flush is a timestamp
  * higher than any that a reachable member has issued, and it empties the databases on every node
- * that learns of it. Like any write, it requires W members. Members that are down learn of it from
- * their next ping or message. If a contacted member does not acknowledge, the outcome is uncertain.
+ * that learns of it. Members that are down learn of it from their next ping or message. They must be
+ * too few to accept writes meanwhile, or to be the only ones that hold a write. If a contacted
+ * member does not acknowledge, the outcome is uncertain.
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { RedisError } from '../../base/errors.ts';
+import { sleepFor } from '../../base/runtime/interfaces.ts';
+import { majorityOf } from '../../cluster/membership/paxos.ts';
 import { type Timestamp, timestampFromMs } from '../../model/causal/hybrid-clock.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
@@ -14,7 +17,6 @@ import type { PeerCallDeps } from './common/deps.ts';
 import type { OperationCounts } from './common/operation-counts.ts';
 import { coordinatorKinds } from './common/peer-kinds.ts';
 import { queryAllMembers } from './common/query-members.ts';
-import { tooFewReplicasError } from './common/quorum-errors.ts';
 
 export interface FlushRequest {
   readonly timestamp: Timestamp;
@@ -47,26 +49,22 @@ export async function chooseFlushTimestamp(
   deps: FlushDeps,
   dbs: readonly number[],
 ): Promise<Timestamp> {
-  const { ring, store, counts, settings, system } = deps;
+  const { store, settings, system } = deps;
   if (store.state === 'fenced') {
     throw new RedisError('CLUSTERDOWN this node is not accepting writes; nothing was flushed');
   }
-  const reachable = countReachable(deps);
-  const wanted = Math.max(...dbs.map((db) => settings().quorum(db).configuredW));
-  const needed = Math.min(wanted, ring.active.length);
-  if (reachable < needed) {
-    counts.writeFailures += 1;
-    throw tooFewReplicasError(needed, reachable);
-  }
+  requireMembers(deps, dbs, reachableMembers(deps));
   const newest = await queryAllMembers(deps, coordinatorKinds.newestTimestamp, Buffer.alloc(0), {
     runLocally: () => deps.newestTimestamp(),
     decode: decodeTimestamp,
     timeoutMs: settings().timeoutMs / 2,
   });
-  // Use a future timestamp only if all members responded. A partitioned member would lose writes
-  // that it accepts after the flush returns.
-  const allResponded = newest.length >= ring.active.length;
-  const ahead = allResponded ? timestampFromMs(system.clock.wallMs() + propagationMs) : 0;
+  requireMembers(
+    deps,
+    dbs,
+    newest.map(({ member }) => member),
+  );
+  const ahead = timestampFromMs(system.clock.wallMs() + propagationMs);
   return Math.max(ahead, ...newest.map(({ response }) => response));
 }
 
@@ -75,20 +73,44 @@ export async function chooseFlushTimestamp(
  * it.
  */
 export async function sendFlush(deps: FlushDeps, request: FlushRequest): Promise<void> {
-  const { replica, counts, settings } = deps;
-  const reachable = countReachable(deps);
+  const { replica, ring, counts, settings, system } = deps;
+  const reachable = reachableMembers(deps).length;
+  // A member behind a broken link keeps writing, and learns of the flush from the others' pings.
+  const isPropagated = reachable < ring.retained.length && sleepFor(system.timers, propagationMs);
   const confirmed = await queryAllMembers(deps, coordinatorKinds.flush, encodeFlush(request), {
     runLocally: () => replica.flush(request.dbs, request.timestamp),
     decode: () => undefined,
     timeoutMs: settings().timeoutMs / 2,
   });
-  if (confirmed.length >= reachable) return;
+  await isPropagated;
+  const needed = Math.max(reachable, neededMembers(deps, request.dbs));
+  if (confirmed.length >= needed) return;
   counts.writesUncertain += 1;
-  throw new RedisError(`UNCERTAIN acknowledged by ${confirmed.length} of ${reachable} members`);
+  throw new RedisError(`UNCERTAIN acknowledged by ${confirmed.length} of ${needed} members`);
 }
 
-function countReachable({ ring }: FlushDeps): number {
-  return ring.active.filter((member) => !ring.isDown(member)).length;
+function reachableMembers({ ring }: FlushDeps): readonly number[] {
+  return ring.retained.filter((member) => !ring.isDown(member));
+}
+
+/** A flush needs W members, and the rest must be fewer than both W and a majority of the owners. */
+function neededMembers({ ring, settings }: FlushDeps, dbs: readonly number[]): number {
+  const quorums = dbs.map((db) => settings().quorum(db).configuredW);
+  const { length } = ring.retained;
+  const maxMissing = Math.min(...quorums, majorityOf(ring.n)) - 1;
+  return Math.max(length - maxMissing, Math.min(Math.max(...quorums), length));
+}
+
+function requireMembers(deps: FlushDeps, dbs: readonly number[], present: readonly number[]): void {
+  const { counts, ring } = deps;
+  const needed = neededMembers(deps, dbs);
+  if (present.length >= needed) return;
+  counts.writeFailures += 1;
+  const missing = ring.retained.filter((member) => !present.includes(member));
+  throw new RedisError(
+    `CLUSTERDOWN need ${needed} replicas, ${present.length} reachable; nothing was flushed. ` +
+      `Start or remove ${missing.map((member) => ring.nameOf(member)).join(', ')}`,
+  );
 }
 
 export function encodeFlush({ timestamp, dbs }: FlushRequest): Buffer {
