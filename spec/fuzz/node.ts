@@ -27,6 +27,7 @@ const bodies: readonly (readonly [kind: number, target: string])[] = [
   [pipelineKinds.checkLeaves, 'leaf checks'],
   [pipelineKinds.commit, 'commits'],
   [transactionKinds.handOffPop, 'pop'],
+  [transactionKinds.relayPopAcks, 'relayed pop acknowledgements'],
   [transactionKinds.join, 'wait registration'],
   [transactionKinds.wake, 'wakeup'],
   [transactionKinds.leave, 'wait cancellation'],

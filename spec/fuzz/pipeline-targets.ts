@@ -26,8 +26,13 @@ import {
   decodeLeaseRequest,
   encodeLeaseRequest,
 } from '../../lib/replication/pipeline/lease-messages.ts';
-import type { PopEntry } from '../../lib/replication/transactions/pop-messages.ts';
-import { encodePop, readPop } from '../../lib/replication/transactions/pop-messages.ts';
+import type { PopEntry, RelayedPopAcks } from '../../lib/replication/transactions/pop-messages.ts';
+import {
+  decodeRelayedPopAcks,
+  encodePop,
+  encodeRelayedPopAcks,
+  readPop,
+} from '../../lib/replication/transactions/pop-messages.ts';
 import { readMark, withMark } from '../../lib/storage/records/provisional-mark.ts';
 import { encodeForwardedRequests, rowOf } from '../replication/pipeline/pipeline-harness.ts';
 import {
@@ -79,6 +84,13 @@ const commands = {
 function popOf(count: number): PopEntry {
   const elements = generateArray(count, (index) => ({ name: `${index}`, value: 'job' }));
   return { number: 2 ** 40, popped: [{ recordKey: sampleRecordKey(1), kind: 'list', elements }] };
+}
+
+function relayedAcksOf(count: number): RelayedPopAcks {
+  return {
+    owner: Buffer.alloc(20, 7),
+    numbers: Array.from({ length: count }, (_, at) => 2 ** 40 + at),
+  };
 }
 
 function commitOf(count: number, pop?: PopEntry): Buffer {
@@ -170,6 +182,13 @@ export const pipelineTargets: readonly FuzzTarget[] = [
     read: (body) => readPop(new ByteReader('a pop', body)),
     errors,
     sized: popOf,
+  }),
+  codecTarget('relayed pop acknowledgements', {
+    values: [0, 3].map(relayedAcksOf),
+    write: encodeRelayedPopAcks,
+    read: decodeRelayedPopAcks,
+    errors,
+    sized: relayedAcksOf,
   }),
   codecTarget('lease request', {
     values: [0, 3].map((count) => ({

@@ -11,7 +11,7 @@ import type { Replica } from '../../storage/replica/replica.ts';
 import type { LeadershipView, PeerCallDeps } from '../coordinator/common/deps.ts';
 import type { PeerRequestCategory } from '../coordinator/peer-service.ts';
 import { transactionKinds } from '../transactions/peer-kinds.ts';
-import { decodePopAcks, readPop } from '../transactions/pop-messages.ts';
+import { decodePopAcks, decodeRelayedPopAcks, readPop } from '../transactions/pop-messages.ts';
 import type { UnackedPops } from '../transactions/unacked-pops.ts';
 import { HiddenKeys, type HiddenKeysDeps } from './hidden-keys.ts';
 import type { LeaseGrantor } from './lease-grantor.ts';
@@ -142,6 +142,11 @@ export class TransactionService {
     transport.handle(transactionKinds.ackPops, ({ from, body }) => {
       checkAllowed(from, 'keep');
       return andThen(unackedPops.handleAcks(decodePopAcks(body)), () => emptyBytes);
+    });
+    transport.handle(transactionKinds.relayPopAcks, ({ from, body }) => {
+      checkAllowed(from, 'keep');
+      unackedPops.relayAcks(decodeRelayedPopAcks(body));
+      return emptyBytes;
     });
   }
 

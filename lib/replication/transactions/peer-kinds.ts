@@ -27,6 +27,8 @@ export const transactionKinds = {
   renewLease: 72,
   /** Transfers an unacknowledged pop to a new owner of its key. */
   handOffPop: 74,
+  /** Asks the receiver to pass `ackPops` on to an owner that the sender cannot reach. */
+  relayPopAcks: 75,
   /** Adds keys to a lease, unless they are locked. */
   extendLease: 77,
   /** Hides keys from plain reads during a cross-group commit. */

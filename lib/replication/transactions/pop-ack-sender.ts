@@ -3,11 +3,14 @@
  * tick. An owner that is marked down may still hold the pops, because it may be starting, stalled
  * or partitioned. It is therefore notified when it is back up, except of pops made well after it
  * went down, which it never received.
+ *
+ * If only the link to this node is broken, the owner does receive those pops. The other owners of
+ * the popped keys are therefore asked to pass on what this node cannot deliver.
  */
 import { noop } from '../../base/maybe-promise.ts';
 import type { PeerCallDeps } from '../coordinator/common/deps.ts';
 import { transactionKinds } from './peer-kinds.ts';
-import { encodePopAcks } from './pop-messages.ts';
+import { encodePopAcks, encodeRelayedPopAcks } from './pop-messages.ts';
 
 const retryDelayMs = 100;
 
@@ -16,6 +19,12 @@ interface AckBatch {
   readonly sinceMs: number;
   /** The time of the oldest pop in this batch. */
   readonly poppedAtMs: number;
+}
+
+interface NewAcks {
+  readonly numbers: number[];
+  /** The owners of the popped keys. */
+  readonly relays: Set<number>;
 }
 
 /** Acknowledgements that must be resent to one owner. */
@@ -29,8 +38,8 @@ export class PopAckSender {
   readonly #deps: PeerCallDeps;
   /** How long owners hold an unacknowledged pop. */
   readonly #retentionMs: () => number;
-  /** The pop ids acknowledged in this tick, by owner. */
-  #latest = new Map<number, number[]>();
+  /** The acknowledgements of this tick, by owner. */
+  #latest = new Map<number, NewAcks>();
   #latestTakenAtMs = Number.POSITIVE_INFINITY;
   /** Undelivered acknowledgements, by owner. */
   readonly #pending = new Map<number, PendingAcks>();
@@ -45,13 +54,22 @@ export class PopAckSender {
     return this.#pending.size > 0;
   }
 
-  /** Queues an acknowledgement. Pass `poppedAtMs` if the pop was not recent. */
-  add(owner: number, number: number, poppedAtMs: number = Number.POSITIVE_INFINITY): void {
+  /**
+   * Queues an acknowledgement, which goes through `relays` if the owner cannot be reached. Pass
+   * `poppedAtMs` if the pop was not recent.
+   */
+  add(
+    owner: number,
+    number: number,
+    relays: Iterable<number>,
+    poppedAtMs: number = Number.POSITIVE_INFINITY,
+  ): void {
     this.#latestTakenAtMs = Math.min(this.#latestTakenAtMs, poppedAtMs);
     if (this.#latest.size === 0) this.#deps.system.timers.soon(() => this.#sendAll());
-    const numbers = this.#latest.get(owner);
-    if (numbers === undefined) this.#latest.set(owner, [number]);
-    else numbers.push(number);
+    const acks = this.#latest.get(owner) ?? { numbers: [], relays: new Set() };
+    this.#latest.set(owner, acks);
+    acks.numbers.push(number);
+    for (const relay of relays) acks.relays.add(relay);
   }
 
   #sendAll(): void {
@@ -60,19 +78,38 @@ export class PopAckSender {
     const sinceMs = this.#deps.system.clock.monotonicMs();
     const poppedAtMs = Math.min(this.#latestTakenAtMs, sinceMs);
     this.#latestTakenAtMs = Number.POSITIVE_INFINITY;
-    for (const [owner, numbers] of latest) this.#send(owner, [{ numbers, sinceMs, poppedAtMs }]);
+    for (const [owner, acks] of latest) {
+      const { numbers } = acks;
+      this.#send(owner, [{ numbers, sinceMs, poppedAtMs }], () => this.#relay(owner, acks));
+    }
   }
 
-  #send(owner: number, acks: readonly AckBatch[]): void {
+  #send(owner: number, acks: readonly AckBatch[], onFailure: () => void = noop): void {
     const { ring, settings, transport } = this.#deps;
-    if (ring.isDown(owner)) {
+    const fail = (): void => {
       this.#sendLater(owner, acks);
+      onFailure();
+    };
+    if (ring.isDown(owner)) {
+      fail();
       return;
     }
     const body = encodePopAcks(acks.flatMap(({ numbers }) => numbers));
     transport
       .call(ring.idOf(owner), transactionKinds.ackPops, body, settings().timeoutMs)
-      .listen(noop, () => this.#sendLater(owner, acks));
+      .listen(noop, fail);
+  }
+
+  #relay(owner: number, { numbers, relays }: NewAcks): void {
+    const { ring, settings, transport } = this.#deps;
+    const body = encodeRelayedPopAcks({ owner: ring.idBytesOf(owner), numbers });
+    for (const relay of relays) {
+      if (relay === owner || relay === ring.self || ring.isDown(relay)) continue;
+      if (!ring.supports(relay, 'version-0.4')) continue;
+      transport
+        .call(ring.idOf(relay), transactionKinds.relayPopAcks, body, settings().timeoutMs)
+        .listen(noop, noop);
+    }
   }
 
   #sendLater(owner: number, acks: readonly AckBatch[]): void {

@@ -3,6 +3,7 @@
  *
  *   receipt         pop id u48 | storage key of one of the popped keys
  *   ackPops         pop id u48, repeated
+ *   relayPopAcks    node id of the owner (20) | ackPops
  *   pop             pop id u48 | length-prefixed popped
  *   popped          for each key: storage key | u8 kind | varint count | (name, value) pairs
  *
@@ -12,6 +13,7 @@
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
+import { nodeIdBytes } from '../../cluster/membership/identity.ts';
 import { elementKindOf, elementKinds } from '../../storage/engine/element-keys.ts';
 import { type RecordKey, readRecordKey } from '../../storage/records/record-key.ts';
 import type { PoppedElements } from './key-elements.ts';
@@ -43,6 +45,20 @@ export function decodePopAcks(body: Buffer): readonly number[] {
   const numbers: number[] = [];
   while (!reader.isAtEnd) numbers.push(reader.u48());
   return numbers;
+}
+
+export interface RelayedPopAcks {
+  readonly owner: Buffer;
+  readonly numbers: readonly number[];
+}
+
+export function encodeRelayedPopAcks({ owner, numbers }: RelayedPopAcks): Buffer {
+  return Buffer.concat([owner, encodePopAcks(numbers)]);
+}
+
+export function decodeRelayedPopAcks(body: Buffer): RelayedPopAcks {
+  const owner = new ByteReader('a relayed pop acknowledgement', body).bytes(nodeIdBytes);
+  return { owner, numbers: decodePopAcks(body.subarray(nodeIdBytes)) };
 }
 
 /** The elements that one transaction popped, and the id of that pop. */

@@ -18,6 +18,7 @@ import { emptyBytes } from '../../base/bytes.ts';
 import { hasCode, RedisError } from '../../base/errors.ts';
 import { type MaybePromise, noop, runWithCallbacks } from '../../base/maybe-promise.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
+import { keyTimeOf } from '../../model/causal/key-times.ts';
 import { noExpireCondition } from '../../model/strings/update.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
@@ -28,7 +29,13 @@ import { type TimeoutEntry, TimeoutQueue } from '../coordinator/common/timeout-q
 import type { PoppedElements } from './key-elements.ts';
 import { transactionKinds } from './peer-kinds.ts';
 import { PopAckSender } from './pop-ack-sender.ts';
-import { decodePopReceipt, encodePop, encodePopReceipt, type PopEntry } from './pop-messages.ts';
+import {
+  decodePopReceipt,
+  encodePop,
+  encodePopReceipt,
+  type PopEntry,
+  type RelayedPopAcks,
+} from './pop-messages.ts';
 import { PopStore } from './pop-store.ts';
 import type { Transaction, TransactionManager, UnackedPop } from './transaction.ts';
 
@@ -55,7 +62,7 @@ interface UnackedPopDeps extends PeerCallDeps {
 
 interface Contents {
   readonly popped: readonly PoppedElements[];
-  /** An upper bound on the elements' timestamps. A later flush would have deleted them. */
+  /** An upper bound on the elements' timestamps. A later flush or DEL would have deleted them. */
   readonly timestamp: Timestamp;
 }
 
@@ -113,6 +120,8 @@ export class UnackedPops {
   readonly #transactions: () => Pick<TransactionManager, 'run'>;
   readonly #due: TimeoutQueue;
   readonly #kept = new Map<number, TrackedPop>();
+  /** The number of pops in `#kept`, by the id of each key that they have popped from. */
+  readonly #popsByKey = new Map<string, number>();
   /** Ids of recently replicated pops that have not been persisted. */
   readonly #unstored: number[] = [];
   /** Recently acknowledged ids. A pop may arrive after its acknowledgement, or arrive twice. */
@@ -149,15 +158,28 @@ export class UnackedPops {
     return this.#ackSender.isPending;
   }
 
+  holdsPopOf(recordKey: RecordKey): boolean {
+    return this.#popsByKey.size > 0 && this.#popsByKey.has(recordKey.id);
+  }
+
+  #countPop(popped: readonly PoppedElements[], change: number): void {
+    for (const { recordKey } of popped) {
+      const count = (this.#popsByKey.get(recordKey.id) ?? 0) + change;
+      if (count === 0) this.#popsByKey.delete(recordKey.id);
+      else this.#popsByKey.set(recordKey.id, count);
+    }
+  }
+
   /**
    * Tracks a pop whose reply passes through no other node. It is requeued only if its client stops
    * waiting.
    */
   trackLocal(popped: readonly PoppedElements[]): UnackedPop {
+    const timestamp = this.#timestampOf(popped);
     return {
       receipt: emptyBytes,
       confirm: noop,
-      requeue: () => this.#requeueElements(popped, fromHere),
+      requeue: () => this.#requeueElements({ popped, timestamp }, fromHere),
     };
   }
 
@@ -216,6 +238,7 @@ export class UnackedPops {
   #track(number: number, { popped, timestamp }: Contents, isLeftOver = false): boolean {
     const isKnown = this.#isDelivered(number) || this.#kept.has(number);
     if (isKnown || this.#kept.size >= maxTrackedPops) return false;
+    this.#countPop(popped, 1);
     this.#kept.set(number, {
       popped,
       timestamp,
@@ -255,6 +278,13 @@ export class UnackedPops {
     return this.#forgetDelivered(numbers) ? this.#deps.store.readable() : undefined;
   }
 
+  /** Passes on acknowledgements whose sender cannot reach the owner. */
+  relayAcks({ owner, numbers }: RelayedPopAcks): void {
+    const member = this.#deps.ring.numberOf(owner.toString('hex'));
+    if (member === undefined || member === this.#deps.ring.self) return;
+    for (const number of numbers) this.#ackSender.add(member, number, []);
+  }
+
   /** Marks pops as acknowledged. Returns true if any of them was persisted here. */
   #forgetDelivered(numbers: readonly number[]): boolean {
     const { settings, system } = this.#deps;
@@ -279,8 +309,10 @@ export class UnackedPops {
 
   #forget(number: number): TrackedPop | undefined {
     const kept = this.#kept.get(number);
-    kept?.wait.cancel();
+    if (kept === undefined) return undefined;
+    kept.wait.cancel();
     this.#kept.delete(number);
+    this.#countPop(kept.popped, -1);
     return kept;
   }
 
@@ -292,9 +324,9 @@ export class UnackedPops {
     const { ring } = this.#deps;
     this.#forgetDelivered([number]);
     // During a layout change, the pop may be held by a former owner.
-    for (const owner of new Set(ring.ownerSets(slot).flat())) {
-      if (owner !== ring.self) this.#ackSender.add(owner, number, keptSinceMs);
-    }
+    const owners = new Set(ring.ownerSets(slot).flat());
+    for (const owner of owners)
+      if (owner !== ring.self) this.#ackSender.add(owner, number, owners, keptSinceMs);
   }
 
   #putBackLate(number: number): void {
@@ -348,23 +380,20 @@ export class UnackedPops {
     if (kept === undefined || first === undefined) return;
     const isFlushed = (): boolean =>
       this.#deps.replica.flushed.of(first.recordKey.db) > kept.timestamp;
-    this.#requeueElements(kept.popped, {
+    this.#requeueElements(kept, {
       isCancelled: () => this.#isDelivered(number) || isFlushed(),
       done: () => this.#end(number, first.recordKey, kept.sinceMs),
       failed: () => this.#track(number, kept),
     });
   }
 
-  #requeueElements(
-    popped: readonly PoppedElements[],
-    { isCancelled, done, failed }: RequeueCallbacks,
-  ): void {
+  #requeueElements(pop: Contents, { isCancelled, done, failed }: RequeueCallbacks): void {
     const { counts, system } = this.#deps;
-    const keys = popped.map(({ recordKey }) => ({ db: recordKey.db, key: recordKey.key }));
+    const keys = pop.popped.map(({ recordKey }) => ({ db: recordKey.db, key: recordKey.key }));
     runWithCallbacks(
       () =>
         this.#transactions().run({ keys }, (txn) =>
-          isCancelled() ? 0 : requeueElements(txn, popped),
+          isCancelled() ? 0 : requeueElements(txn, pop),
         ),
       (count) => {
         counts.elementsReturned += count;
@@ -383,9 +412,11 @@ export class UnackedPops {
 /**
  * Reinserts the missing elements and returns their number. A recreated key gets its former expiry.
  */
-function requeueElements(txn: Transaction, popped: readonly PoppedElements[]): number {
+function requeueElements(txn: Transaction, { popped, timestamp }: Contents): number {
   let count = 0;
   for (const { recordKey, kind, elements, expireAtMs = 0 } of popped) {
+    const record = txn.once(() => txn.coordinator.readRecord(recordKey.db, recordKey.key));
+    if (record !== undefined && keyTimeOf(record, 'deleted') > timestamp) continue;
     const there = txn.elements(recordKey.db, recordKey.key, kind);
     const expires = expireAtMs !== 0 && !there.exists;
     if (expires && expireAtMs <= txn.nowMs) continue;
