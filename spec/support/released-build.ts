@@ -14,6 +14,8 @@ export const oldestRelease = '5394cea';
 export const protocol1Release = '52c81810';
 /** Version 0.2.0. */
 export const previousRelease = '28f47924';
+/** Version 0.3.0. */
+export const latestRelease = 'fefb43f2';
 const tools = join(root, 'node_modules', '.bin');
 const program = join('dist', 'main.js');
 

@@ -4,7 +4,12 @@ import { randomInt } from 'node:crypto';
 import { expect } from 'chai';
 import type { Redis } from 'ioredis';
 import { RawClient } from '../support/raw-client.ts';
-import { buildRelease, previousRelease, protocol1Release } from '../support/released-build.ts';
+import {
+  buildRelease,
+  latestRelease,
+  previousRelease,
+  protocol1Release,
+} from '../support/released-build.ts';
 import { type RingNode, RingProcess, until } from '../support/ring-process.ts';
 import { type SendCommands, UpgradeLoad } from '../support/upgrade-load.ts';
 
@@ -42,7 +47,7 @@ function sendTo(client: Redis): SendCommands {
     );
 }
 
-describe(`a rolling upgrade under load from ${protocol1Release} through 0.2.0 to this build`, () => {
+describe(`a rolling upgrade under load from ${protocol1Release} through 0.2.0 and 0.3.0 to this build`, () => {
   const clients: Redis[] = [];
   let ring: RingProcess;
   let load: UpgradeLoad;
@@ -88,7 +93,8 @@ describe(`a rolling upgrade under load from ${protocol1Release} through 0.2.0 to
     it(`loses no write and returns no error on ${nodes} nodes (quorum-strict ${strict})`, async function () {
       const source = buildRelease(protocol1Release);
       const bridge = buildRelease(previousRelease);
-      if (source === undefined || bridge === undefined) this.skip();
+      const latest = buildRelease(latestRelease);
+      if (source === undefined || bridge === undefined || latest === undefined) this.skip();
       programs = new Array(nodes).fill(source);
       const program = (index: number) => programs[index];
       ring = await RingProcess.start({
@@ -101,6 +107,7 @@ describe(`a rolling upgrade under load from ${protocol1Release} through 0.2.0 to
       for (const index of ring.nodes.keys()) load.start(index);
       await waitForWrites();
       await upgradeTo(bridge);
+      await upgradeTo(latest);
       await upgradeTo(undefined);
       expect(await load.findProblems(0)).to.deep.equal([]);
     }).timeout(600_000);
