@@ -72,8 +72,8 @@ export const collectionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/transactions/key-elements.ts',
-        find: 'this.#isExpired() ? joinVectors(known, elements) : known;',
-        replace: 'known;',
+        find: 'return joinVectors(vv, elements);',
+        replace: 'return vv;',
       },
     ],
   },

@@ -47,8 +47,8 @@ export const orderedMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/ordered/acceptor.ts',
-        find: 'this.core.allows(request.claim)',
-        replace: 'true',
+        find: 'this.core.allows(request.claim) ? ok',
+        replace: 'true ? ok',
       },
     ],
   },

@@ -3,8 +3,9 @@
  * elements, overwrite keys with SET and RESTORE, delete them and set TTLs, under the same faults as
  * in carts.ts. Every value is unique, so the final state shows what happened to each write:
  *
- *   C1  an acknowledged value disappears only through a later or concurrent write; if quorums
- *       overlap, no value survives a SET, DEL or removal that started after it was acknowledged
+ *   C1  an acknowledged value disappears only through a later or concurrent write, or if it was a
+ *       sloppy addition to a string, which the ring must count; if quorums overlap, no value
+ *       survives a SET, DEL or removal that started after it was acknowledged
  *   C2  all nodes give the same replies, TYPE matches the readable data, and RESTORE is atomic
  *   C6  a collection may hide a string; setting a TTL removes nothing
  */
@@ -109,6 +110,7 @@ class OverwriteWorkload {
   readonly #random: SeededRandom;
   readonly #writes: Write[] = [];
   #values = 0;
+  #hasWrongTypes = false;
 
   constructor(harness: WorkloadHarness, random: SeededRandom) {
     this.#harness = harness;
@@ -174,6 +176,9 @@ class OverwriteWorkload {
     const result = await this.#harness.healAndConverge(ask);
     if (result === undefined) return ['C2: nodes differ'];
     const observed = JSON.parse(result) as readonly ObservedKey[];
+    for (const node of this.#harness.ring.present)
+      this.#hasWrongTypes ||=
+        (await this.#harness.ring.info(node)).get('writes_sloppy_wrongtype') !== '0';
     return allKeys.flatMap((key, at) => this.#checkKey(key, observed[at] as ObservedKey));
   }
 
@@ -206,7 +211,9 @@ class OverwriteWorkload {
         continue;
       }
       const isHidden = write.verb === 'SET' && observed.type === key.type;
-      if (write.untilMs === never || isHidden) continue;
+      const wasOnString =
+        write.verb === 'add' && observed.type === '+string' && this.#hasWrongTypes;
+      if (write.untilMs === never || isHidden || wasOnString) continue;
       if (!others.some((one) => mayCover(one, write))) {
         failures.push(`C1: lost ${JSON.stringify(write)}, now ${observed.type}`);
       }

@@ -83,14 +83,29 @@ describe('the handoff of sloppy writes', () => {
     expect(await split.majority(`SMEMBERS ${key}`)).to.deep.equal([]);
   });
 
-  for (const drain of ['MULTI;SMEMBERS @;DEL @;EXEC', 'RENAME @ {@}taken;SMEMBERS {@}taken']) {
-    it(`keeps an item that a later one has overtaken: ${drain}`, async () => {
+  const drains = [
+    'MULTI;SMEMBERS @;DEL @;EXEC',
+    'RENAME @ {@}taken;SMEMBERS {@}taken',
+    'SPOP @ 2000',
+  ];
+  const many = Array.from({ length: 1100 }, (_, at) => at).join(' ');
+  const contents = {
+    'a new key': [],
+    'a large set': [`SADD @ ${many}`],
+    'a base snapshot': [`SADD {@}draft ${many}`, 'RENAME {@}draft @'],
+  };
+  const cases = drains.flatMap((drain) =>
+    Object.entries(contents).map(([title, setup]) => ({ drain, title, setup })),
+  );
+  for (const { drain, title, setup } of cases) {
+    it(`keeps an item of ${title} that a later one has overtaken: ${drain}`, async () => {
       const { ring } = split;
       let owners: string[] = [];
       while (owners[0] !== 'n1') {
         key = await split.newKey(1);
         owners = (await split.minority(`DYN.RING OWNERS ${key}`)) as string[];
       }
+      await split.majority(...setup.map((command) => command.replaceAll('@', key)));
       await split.split();
       await split.minority(`SADD ${key} first`);
       // The owner now reaches only the other fallback, which then rejoins the majority.

@@ -109,4 +109,136 @@ export const sloppyMutants = [
       },
     ],
   },
+  {
+    name: 'sloppy-trusts-expiry',
+    why: 'a sloppy write supersedes the elements of a key that has expired on its side',
+    spec: 'spec/sim/partition-merges.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/transactions/key-elements.ts',
+        find: 'isExpired && this.#changes.isSloppy',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'recreation-forgets-expiry',
+    why: 'items that expired while they were in hints return in a recreated key',
+    spec: 'spec/sim/partition-merges.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/transactions/key-elements.ts',
+        find: 'expiredUpTo > 0 ?',
+        replace: 'false ?',
+      },
+    ],
+  },
+  {
+    name: 'sloppy-set-hidden',
+    why: 'a SET that cannot see the collection does not supersede it',
+    spec: 'spec/sim/partition-merges.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/transactions/key-time-writes.ts',
+        find: 'isBlindSet(update) && owners.mayMissWrites(recordKey)',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'sloppy-add-hides-string',
+    why: 'a sloppy write brings back a collection that a string has replaced',
+    spec: 'spec/sim/partition-merges.spec.ts',
+    edits: [
+      {
+        file: 'lib/storage/records/provisional-metadata.ts',
+        find: "inherited.order > keyTimeOf(record, 'ended')",
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'old-expiry-applied-again',
+    why: 'a later resolution removes the items that a sloppy extension had kept',
+    spec: 'spec/sim/partition-merges.spec.ts',
+    edits: [
+      {
+        file: 'lib/storage/records/provisional-metadata.ts',
+        find: 'hasOlderElements || record.siblings.some((one) => isSuperseded(one, record))',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'sloppy-increment-cancels',
+    why: 'an increment cancels the total of a counter that has expired on its side',
+    spec: 'spec/sim/partition-merges.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/transactions/transaction-view.ts',
+        find: 'this.isSloppy && isIncrement(update)',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'field-expiry-overwrites',
+    why: 'a change of a field expiry counts as a new value',
+    spec: 'spec/sim/partition-merges.spec.ts',
+    edits: [
+      {
+        file: 'lib/commands/keyspace/hash-view.ts',
+        find: 'this.elements.keep(',
+        replace: 'this.elements.set(',
+      },
+    ],
+  },
+  {
+    name: 'field-header-not-a-number',
+    why: 'increments of a field with an expiry overwrite each other',
+    spec: 'spec/sim/broken-links.spec.ts',
+    edits: [
+      {
+        file: 'lib/storage/records/element-values.ts',
+        find: 'return expireAtMs === 0\n    ? sibling',
+        replace: 'return expireAtMs >= 0\n    ? sibling',
+      },
+    ],
+  },
+  {
+    name: 'bulk-removal-adds-again',
+    why: 'the elements that a bulk removal keeps count as new additions',
+    spec: 'spec/sim/partition-merges.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/transactions/key-elements.ts',
+        find: 'originals[at]',
+        replace: 'undefined',
+      },
+    ],
+  },
+  {
+    name: 'snapshot-hides-removal',
+    why: 'a removal does not apply to a base snapshot that it has not seen',
+    spec: 'spec/sim/partition-merges.spec.ts',
+    edits: [
+      {
+        file: 'lib/storage/replica/collections/snapshot-loader.ts',
+        find: 'dot.timestamp < overriddenAt',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'large-drain-covers-hints',
+    why: 'a drain of a large collection supersedes sloppy writes that it has not seen',
+    spec: 'spec/sim/sloppy-handoff.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/transactions/emptied-keys.ts',
+        find: 'hadSloppyWrites && owners',
+        replace: 'false && owners',
+      },
+    ],
+  },
 ] as const;

@@ -33,16 +33,20 @@ async function expectEverywhere(ring: SimRing, command: string, expected: unknow
 
 describe('a string written over a hash on one side of a network partition', () => {
   const set = 'SET KEY string';
+  it('loses to a field that the other side adds later', async () => {
+    const ring = await afterPartition(set, 'HSET KEY new 1');
+    await expectEverywhere(ring, 'HKEYS', ['new']);
+    for (const key of keys) expect(await ring.run(1, 'DEL', key)).to.equal(1);
+    await ring.time.advance(healedMs);
+    await expectEverywhere(ring, 'HKEYS', []);
+  });
+
+  it('replaces a field that the other side has added earlier', async () => {
+    await expectEverywhere(await afterPartition('HSET KEY new 1', set), 'GET', 'string');
+  });
+
   for (const inOrder of [(other: string) => [set, other], (other: string) => [other, set]]) {
     const healed = (other: string) => afterPartition(...(inOrder(other) as [string, string]));
-
-    it(`loses to a field added concurrently on the other side: ${inOrder('HSET').join(', ')}`, async () => {
-      const ring = await healed('HSET KEY new 1');
-      await expectEverywhere(ring, 'HKEYS', ['new']);
-      for (const key of keys) expect(await ring.run(1, 'DEL', key)).to.equal(1);
-      await ring.time.advance(healedMs);
-      await expectEverywhere(ring, 'HKEYS', []);
-    });
 
     for (const expire of ['EXPIRE KEY 5000', 'PEXPIRE KEY 100']) {
       it(`survives a concurrent TTL on the hash: ${inOrder(expire).join(', ')}`, async () => {

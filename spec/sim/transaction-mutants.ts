@@ -119,4 +119,52 @@ export const transactionMutants: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'pop-acks-not-relayed',
+    why: 'an owner behind a broken link requeues delivered elements',
+    spec: 'spec/sim/broken-links.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/transactions/pop-ack-sender.ts',
+        find: '() => this.#relay(owner, acks)',
+        replace: 'noop',
+      },
+    ],
+  },
+  {
+    name: 'pop-requeued-after-delete',
+    why: 'an undelivered element returns to a key that a client has deleted',
+    spec: 'spec/sim/unacked-pops.slow.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/transactions/unacked-pops.ts',
+        find: "keyTimeOf(record, 'deleted') > timestamp",
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'minority-flushes',
+    why: 'any W members can flush',
+    spec: 'spec/sim/flushes.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/coordinator/ring-flush.ts',
+        find: 'length - maxMissing',
+        replace: '0',
+      },
+    ],
+  },
+  {
+    name: 'flush-returns-early',
+    why: 'a flush returns before a member behind a broken link has heard of it',
+    spec: 'spec/sim/flushes.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/coordinator/ring-flush.ts',
+        find: '  await isPropagated;\n',
+        replace: '',
+      },
+    ],
+  },
 ];

@@ -196,6 +196,21 @@ describe('unacknowledged pops', () => {
     expect(await ring.run(1, 'DBSIZE')).to.equal(0);
   });
 
+  for (const others of [[], ['later']]) {
+    it(`does not requeue an element into a key that a client has deleted, with ${others.length} more`, async () => {
+      await ring.run(0, 'RPUSH', 'queue', 'job', ...others);
+      const session = ring.session(0);
+      session.unackedPops = [];
+      await ring.time.run(Promise.resolve(ring.begin(0, session, 'LPOP', 'queue')));
+      expect(await ring.run(1, 'DEL', 'queue')).to.equal(others.length);
+      // A pop that follows the delete is still requeued.
+      await ring.run(0, 'RPUSH', 'queue', 'next');
+      await ring.time.run(Promise.resolve(ring.begin(0, session, 'LPOP', 'queue')));
+      await ring.time.advance(requeueMs);
+      expect(await ring.run(1, 'LPOP', 'queue', 5)).to.deep.equal(['next']);
+    });
+  }
+
   it('delivers no element twice during a rolling restart', async () => {
     const received: string[] = [];
     const consumers: PromiseLike<unknown>[] = [];

@@ -56,7 +56,7 @@ class FieldEditor {
       return results.deleted;
     }
     if (expireAtMs === 0 && hash.expiryOf(name) === 0) return results.persistent;
-    hash.set(name, hash.get(name) as string, expireAtMs);
+    hash.setExpiry(name, expireAtMs);
     this.#events.add(expireAtMs === 0 ? 'hpersist' : 'hexpire');
     return results.changed;
   }

@@ -2,7 +2,6 @@
  * A hash as clients see it: values without their expiry headers (model/collections/hash-fields.ts),
  * and no expired fields, whether or not they have been removed yet (rule: expired fields).
  */
-import { RedisError } from '../../base/errors.ts';
 import type { Random } from '../../base/runtime/interfaces.ts';
 import { isExpired } from '../../model/causal/visibility.ts';
 import type { ElementPage } from '../../model/collections/element-store.ts';
@@ -22,12 +21,10 @@ const maxPicks = 8;
 
 export class HashView {
   readonly elements: KeyElements;
-  readonly #call: CommandContext;
   readonly #nowMs: number;
 
   constructor(call: CommandContext, elements: KeyElements) {
     this.elements = elements;
-    this.#call = call;
     this.#nowMs = expiryTimeOf(call);
   }
 
@@ -78,17 +75,14 @@ export class HashView {
     return !this.#isLive(this.elements.set(name, encodeField(value, expireAtMs)));
   }
 
-  /**
-   * Stores the result of an increment and keeps the expiry time. Only a field without one is a
-   * counter, which merges with concurrent increments.
-   */
+  /** The field must exist. Its value does not displace one that is written concurrently. */
+  setExpiry(name: string, expireAtMs: number): void {
+    this.elements.keep(name, encodeField(this.get(name) as string, expireAtMs));
+  }
+
+  /** Stores the result of an increment and keeps the expiry time. */
   increment(name: string, sum: string, type: CounterType): void {
-    const stored = this.elements.get(name) ?? '';
-    const expireAtMs = fieldExpiryOf(stored);
-    if (expireAtMs === 0) this.elements.set(name, sum, type);
-    else if (this.#call.txn?.isSloppy === true)
-      throw new RedisError('CLUSTERDOWN incrementing a field with an expiry time needs a quorum');
-    else this.set(name, sum, this.#isLive(stored) ? expireAtMs : 0);
+    this.elements.set(name, encodeField(sum, this.expiryOf(name) ?? 0), type);
   }
 
   /** Returns the names of up to `limit` expired fields, earliest first. */

@@ -28,7 +28,7 @@ export interface PipelineComponents
   readonly outside: Coordinator;
   readonly unackedPops: Pick<
     UnackedPops,
-    'create' | 'trackCreated' | 'trackLocal' | 'trackCoordinated'
+    'create' | 'holdsPopOf' | 'trackCreated' | 'trackLocal' | 'trackCoordinated'
   >;
   readonly consensus: Consensus;
 }
@@ -69,7 +69,7 @@ export function createPipeline(
     leases: new LeaseClient(deps, components.locks),
     backends: {
       singleNode: createSingleNodeBackend(node, components.outside),
-      ring: createRingBackend(node, components.outside),
+      ring: createRingBackend(node, components.outside, components.unackedPops),
     },
     commits: {
       singleNode: new LocalCommit(deps),

@@ -88,7 +88,8 @@ export class Executor {
     const { first, requests } = batch;
     if (needsResolution(records)) {
       // The resolution may expire some of the elements, so the batch is loaded again.
-      this.#run(records, createResolution(this.#deps.backends.ring.locator, records), undefined);
+      const { backends, counts } = this.#deps;
+      this.#run(records, createResolution(backends.ring.locator, counts, records), undefined);
       batch.deferAll();
       return;
     }
@@ -116,13 +117,14 @@ export class Executor {
    * false, having changed nothing, if the request must be executed in full.
    */
   tryOverwrite(request: WriteRequest, batch: Batch | undefined): boolean {
-    const { records } = this.#deps;
+    const { backends, records } = this.#deps;
     if (request.access !== 'overwrite' || (batch !== undefined && this.#isStale(request)))
       return false;
-    // A number written on a fallback needs counter state (rule: counter merge).
-    if (batch?.hintTarget !== undefined) return false;
+    const owners = request.isSingleNode ? undefined : backends.ring.owners;
     let rows: StagedRow[] = [];
     for (const recordKey of request.recordKeys) {
+      // The write must then supersede what it cannot see (rules: key times, counter merge).
+      if (owners?.mayMissWrites(recordKey) === true) return false;
       const value = request.plainValueAt(rows.length);
       const staged = value && records.stageOverwrite(recordKey, value);
       if (staged === undefined) return false;

@@ -2,6 +2,7 @@
 
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import { majorityOf } from '../../cluster/membership/paxos.ts';
 import { singleNodeCounters } from '../../model/causal/counter-writes.ts';
 import { slotOf } from '../../model/ring/slots.ts';
 import type { KeyLocator } from '../../storage/records/record-key.ts';
@@ -15,6 +16,7 @@ import { defaultPolicy } from '../coordinator/common/quorum-policy.ts';
 import { chooseFlushTimestamp } from '../coordinator/ring-flush.ts';
 import type { ReplicationComponents } from '../coordinator/ring-reader.ts';
 import { watchCounterContexts } from '../transactions/counter-contexts.ts';
+import type { KeyOwnersView } from '../transactions/emptied-keys.ts';
 import type {
   DatabaseKey,
   Transaction,
@@ -22,6 +24,7 @@ import type {
   TransactionOptions,
 } from '../transactions/transaction.ts';
 import type { TransactionBackend } from '../transactions/transaction-backend.ts';
+import type { UnackedPops } from '../transactions/unacked-pops.ts';
 import type { WritePipeline } from './pipeline.ts';
 import { sloppyFallbacks } from './sloppy-quorum.ts';
 import { TransactionRequest } from './transaction-request.ts';
@@ -107,6 +110,7 @@ export function createSingleNodeBackend(
 export function createRingBackend(
   deps: ReplicationComponents,
   outside: Coordinator,
+  unackedPops: Pick<UnackedPops, 'holdsPopOf'>,
 ): TransactionBackend {
   const { leadership, locator, replica, ring, settings, system } = deps;
   return {
@@ -124,19 +128,34 @@ export function createRingBackend(
     },
     heartbeat: (steps) => leadership.heartbeat(steps),
     withoutTrimmedActors: (key, context) => replica.prunedActors.stripFromContext(key, context),
-    owners: {
-      ownActor: () => replica.actors.epoch,
-      areAllUp: ({ slot }) => !ring.ownersOf(slot).some((owner) => ring.isDown(owner)),
-      quorumsOverlap: ({ db, slot }) => {
-        const { r, w } = settings().quorum(db);
-        const owners = ring.ownersOf(slot);
-        if (deps.sloppyWrites.areUndelivered || ring.countUp(owners) < r) return false;
-        return r + w > owners.length;
-      },
-      mayMissSloppyWrites: ({ slot }) =>
-        deps.sloppyWrites.areUndelivered ||
-        (ring.countUp(ring.active) < ring.active.length && ring.fallbacksOf(slot).length > 0),
-      reconcile: (recordKey) => replica.elements.markInconsistent(recordKey),
+    owners: createOwnersView(deps, unackedPops),
+  };
+}
+
+function createOwnersView(
+  { replica, ring, settings, sloppyWrites }: ReplicationComponents,
+  unackedPops: Pick<UnackedPops, 'holdsPopOf'>,
+): KeyOwnersView {
+  const countDown = (members: readonly number[]): number => members.length - ring.countUp(members);
+  return {
+    ownActor: () => replica.actors.epoch,
+    areAllUp: ({ slot }) => countDown(ring.ownersOf(slot)) === 0,
+    areUpgraded: () => ring.allSupport('version-0.4'),
+    quorumsOverlap: ({ db, slot }) => {
+      const { r, w } = settings().quorum(db);
+      const owners = ring.ownersOf(slot);
+      return ring.countUp(owners) >= r && r + w > owners.length;
     },
+    mayMissWrites: ({ db, slot }) => {
+      const down = countDown(ring.ownersOf(slot));
+      if (down > 0 && down >= Math.min(settings().quorum(db).w, majorityOf(ring.n))) return true;
+      return !ring.isOwner(slot);
+    },
+    areSloppyWritesPending: () => sloppyWrites.areUndelivered,
+    mayMissSloppyWrites: ({ slot }) =>
+      sloppyWrites.areUndelivered ||
+      (countDown(ring.active) > 0 && ring.fallbacksOf(slot).length > 0),
+    holdsPop: (recordKey) => unackedPops.holdsPopOf(recordKey),
+    reconcile: (recordKey) => replica.elements.markInconsistent(recordKey),
   };
 }

@@ -7,6 +7,7 @@ import { haveSameWinner } from '../../model/causal/visibility.ts';
 import { markProvisional, resolveProvisional } from '../../storage/records/provisional-metadata.ts';
 import { type KeyLocator, topLevelKeyId } from '../../storage/records/record-key.ts';
 import type { StagedRecord } from '../../storage/replica/staged-record.ts';
+import type { OperationCounts } from '../coordinator/common/operation-counts.ts';
 import type { TransactionAttempt } from '../transactions/transaction-attempt.ts';
 import type { TransactionView } from '../transactions/transaction-view.ts';
 import type { LoadedRecords } from './loaded-records.ts';
@@ -41,12 +42,16 @@ export function needsResolution({ batch, opened }: LoadedRecords): boolean {
 /** Creates the transaction that resolves the batch's keys. It runs under the batch's locks. */
 export function createResolution(
   locator: KeyLocator,
+  counts: OperationCounts,
   { batch, opened }: LoadedRecords,
 ): WriteRequest {
-  const resolve = ({ view }: TransactionAttempt): void => {
+  const resolve = (txn: TransactionAttempt): void => {
+    const { view } = txn;
     for (const { recordKey } of opened.filter(isProvisional)) {
       const staged = view.openRecord(recordKey);
-      view.change(staged, resolveProvisional(staged));
+      const { record, hasWrongType } = resolveProvisional(staged);
+      view.change(staged, record);
+      if (hasWrongType) txn.onCommit(() => counts.countWrongType());
     }
   };
   const replyWithError = (): void => {

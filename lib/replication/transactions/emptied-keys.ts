@@ -6,6 +6,7 @@
  */
 
 import { emptyBytes } from '../../base/bytes.ts';
+import { keyTimeOf } from '../../model/causal/key-times.ts';
 import {
   plainSibling,
   putCoveringAll,
@@ -28,10 +29,18 @@ export interface KeyOwnersView {
   ownActor(): Actor;
   /** True if all owners of the key are reachable. */
   areAllUp(recordKey: RecordKey): boolean;
-  /** True if a read sees every acknowledged write: R + W > N, and no write is sloppy. */
+  /** True if all members run 0.4.0 or later. */
+  areUpgraded(): boolean;
+  /** True if a read sees every write that W owners have acknowledged. */
   quorumsOverlap(recordKey: RecordKey): boolean;
+  /** True if this node does not own the key, or if the owners that are down can accept writes. */
+  mayMissWrites(recordKey: RecordKey): boolean;
+  /** True if a member is known to hold hints of sloppy writes. */
+  areSloppyWritesPending(): boolean;
   /** True if a fallback, or a member that is down, may hold sloppy writes that no read finds. */
   mayMissSloppyWrites(recordKey: RecordKey): boolean;
+  /** True if this node holds an unacknowledged pop of the key. */
+  holdsPop(recordKey: RecordKey): boolean;
   /** Schedules a check of the key's metadata against its elements on a quorum (reconcile.ts). */
   reconcile(recordKey: RecordKey): void;
 }
@@ -49,12 +58,22 @@ export function maySupersedeAllElements(
   count: number,
 ): boolean {
   if (owners === undefined) return true;
-  const own = owners.ownActor();
   const { seen, snapshots } = meta.collection;
-  if (seen.every((dot) => isOf(own, dot.actor) || coversDot(meta.vv, dot))) return true;
-  return (
-    (count > maxIndividualRemovals || snapshots.length > 0) && owners.quorumsOverlap(meta.recordKey)
-  );
+  const complete = completeWrites(meta, owners);
+  if (seen.every((dot) => coversDot(complete, dot) || coversDot(meta.vv, dot))) return true;
+  if (count <= maxIndividualRemovals && snapshots.length === 0) return false;
+  return owners.quorumsOverlap(meta.recordKey) && !mayHaveGaps(meta, owners);
+}
+
+/**
+ * True if a sloppy write to a large collection may have been overtaken by a later one (rule: ordered
+ * handoff). Its hint is then either known, or on a member that is down. In that case the later write
+ * has left its mark on the key.
+ */
+function mayHaveGaps(meta: StagedRecord, owners: KeyOwnersView): boolean {
+  if (owners.areSloppyWritesPending()) return true;
+  const hadSloppyWrites = keyTimeOf(meta, 'resolved') > 0 || meta.isProvisional;
+  return hadSloppyWrites && owners.mayMissSloppyWrites(meta.recordKey);
 }
 
 /**
@@ -69,24 +88,32 @@ export function mustDeleteIndividually(
   if (collection === undefined || owners?.mayMissSloppyWrites(meta.recordKey) !== true)
     return false;
   const { size, snapshots } = collection;
-  if (size === 0 || size > maxIndividualRemovals || snapshots.length > 0) return false;
+  const isLarge = size > maxIndividualRemovals || snapshots.length > 0;
+  if (size === 0 || (isLarge && !mayHaveGaps(meta, owners))) return false;
   return !maySupersedeAllElements(meta, owners, size);
 }
 
 /**
- * Returns a tombstone that covers only this node's elements, for a collection whose elements were
- * all removed individually. Returns undefined if the key must stay, because other nodes' chunks are
- * valid only while it references them.
+ * Returns a tombstone that covers no element that this node may have missed, for a collection whose
+ * elements were all removed individually. Returns undefined if the key must stay, because other nodes'
+ * chunks are valid only while it references them.
  */
 export function createOwnElementsTombstone(
   meta: StagedRecord,
   owners: KeyOwnersView,
 ): Record | undefined {
+  const complete = completeWrites(meta, owners);
+  if (!meta.collection.snapshots.every((dot) => coversDot(complete, dot))) return undefined;
+  return createKeyTombstone(meta, complete);
+}
+
+/** Returns the writes that have no gaps here: this node's, and snapshots, which are never sloppy. */
+function completeWrites(meta: StagedRecord, owners: KeyOwnersView): VersionVector {
   const own = owners.ownActor();
   const { seen, snapshots } = meta.collection;
-  if (snapshots.some(({ actor }) => !isOf(own, actor))) return undefined;
-  const owned = seen.filter(({ actor }) => isOf(own, actor));
-  return createKeyTombstone(meta, owned);
+  const owned = seen.filter(({ actor }) => actor === own || actor === snapshotActor(own));
+  const hasSnapshots = snapshots.length > 0 && owners.quorumsOverlap(meta.recordKey);
+  return hasSnapshots ? joinVectors(owned, snapshots) : owned;
 }
 
 /** Returns a tombstone that supersedes the key and only those element writes that `covered` has. */
@@ -96,8 +123,4 @@ export function createKeyTombstone(meta: StagedRecord, covered: VersionVector): 
     kind: siblingKind.tombstone,
   };
   return putCoveringAll({ vv: joinVectors(meta.vv, covered) }, tombstone);
-}
-
-function isOf(own: Actor, actor: Actor): boolean {
-  return actor === own || actor === snapshotActor(own);
 }

@@ -13,12 +13,15 @@ import { heartbeatMinItems } from '../../base/heartbeat-thresholds.ts';
 import { noop } from '../../base/maybe-promise.ts';
 import type { Random } from '../../base/runtime/interfaces.ts';
 import {
+  asExpiryChange,
   asFolded,
   asIncrement,
   asOverwrite,
   type CounterContext,
   counterTombstone,
 } from '../../model/causal/counter-writes.ts';
+import { timestampFromMs } from '../../model/causal/hybrid-clock.ts';
+import { withKeyTime } from '../../model/causal/key-times.ts';
 import {
   plainSibling,
   putCoveringAll,
@@ -39,6 +42,7 @@ import { holdsCollection, visibleSibling } from '../../model/causal/visibility.t
 import { ChunkWriter } from '../../model/collections/chunks.ts';
 import { Elements } from '../../model/collections/elements.ts';
 import { type CopyDestination, ElementsCopy } from '../../model/collections/elements-copy.ts';
+import { fieldExpiryOf } from '../../model/collections/hash-fields.ts';
 import type { Element, ElementOrder, RankIndex } from '../../model/collections/pages/ordering.ts';
 import {
   NameSelection,
@@ -52,7 +56,11 @@ import { encodeCollectionMeta, snapshotActor } from '../../storage/records/base-
 import {
   concurrentElementValues,
   visibleElementValue,
+  withFieldHeader,
+  withoutFieldHeader,
 } from '../../storage/records/element-values.ts';
+import { readMark } from '../../storage/records/provisional-mark.ts';
+import { encodeMetaAfterExpiry } from '../../storage/records/provisional-metadata.ts';
 import {
   chunkRecordKey,
   copyRecordKey,
@@ -90,6 +98,8 @@ export interface PoppedElements {
 
 /** The operations that the enclosing transaction provides (transaction-view.ts). */
 export interface TransactionChanges {
+  /** True if the transaction runs without a read quorum. */
+  readonly isSloppy: boolean;
   openElement(recordKey: RecordKey): StagedRecord;
   /** Like `openElement`, but aborts the run if any record that it needs is not loaded yet. */
   needElement(recordKey: RecordKey): StagedRecord;
@@ -116,6 +126,11 @@ export interface CollectionCopy {
   readonly elements: ElementsCopy;
 }
 
+/** What a value derives from: an increment of this type, a sibling that it keeps, or nothing. */
+type WriteBasis = CounterType | Sibling | undefined;
+
+const unconfirmedExpiryMessage =
+  'CLUSTERDOWN the key has expired, unless the unreachable owners have extended it; nothing was written';
 const noElements = new Elements();
 const noSnapshot: Dot = { actor: 0, timestamp: 1 };
 
@@ -241,8 +256,22 @@ export class KeyElements {
   }
 
   get(name: string): string | undefined {
+    if (this.#changes.isSloppy && this.#hasExpiredHere(name)) return undefined;
     if (this.#known === undefined) return this.#read(name);
     return this.#elements()?.get(name) ?? (this.#meta.mayLookUp ? this.#guess(name) : undefined);
+  }
+
+  /**
+   * True if the element is older than an expiry that a sloppy write has found, but could not confirm.
+   * It stays in the collection until the resolution, and must not be built on meanwhile.
+   */
+  #hasExpiredHere(name: string): boolean {
+    const shown = this.#meta.visibleSibling;
+    if (shown === undefined || !readMark(shown)?.expiredAtMs) return false;
+    if (this.#known?.of(elementKinds[this.kind]).has(name) === false) return false;
+    const { siblings } = this.#changes.openElement(this.#recordKeyOf(name)).record;
+    const isKept = this.#known !== undefined || siblings.length > 0;
+    return isKept && siblings.every(({ dot }) => dot.timestamp < shown.order);
   }
 
   /**
@@ -281,11 +310,11 @@ export class KeyElements {
       : this.#put(name, value, false, increment);
   }
 
-  #write(name: string, value: string, increment: CounterType | undefined): string | undefined {
+  #write(name: string, value: string, basis: WriteBasis): string | undefined {
     assert(this.#isLive(), 'an element can only be written by name if its key is live');
     const staged = this.#changes.openElement(this.#recordKeyOf(name));
     const before = visibleElementValue(this.#meta.vv, staged.record);
-    const sibling = this.#newSibling(staged, staged.issue(staged.vv), name, value, increment);
+    const sibling = this.#newSibling(staged, staged.issue(staged.vv), name, value, basis);
     this.#changes.change(staged, putCoveringAll(staged, sibling));
     return before;
   }
@@ -295,17 +324,54 @@ export class KeyElements {
     dot: Dot,
     name: string,
     value: string,
-    increment: CounterType | undefined,
+    basis: WriteBasis,
   ): Sibling {
     const next = plainSibling(dot, fromMapKeyPooled(value));
+    if (typeof basis === 'object') return asExpiryChange({ ...basis, dot, bytes: next.bytes });
+    const increment = basis;
     const type = increment ?? counterTypeOf(this.kind);
     if (type === undefined) return next;
     const context = this.#changes.counterContext(staged.recordKey);
     const needsPrevious = staged.mayHaveCounter || (increment !== undefined && context.isEnabled());
     const previous = needsPrevious ? this.#previous(staged, name) : undefined;
-    return increment === undefined
-      ? asOverwrite(next, previous, type, staged.nowMs, context)
-      : asIncrement(next, previous, type, staged.nowMs, context);
+    if (increment === undefined)
+      return withFieldHeader(
+        asOverwrite(withoutFieldHeader(next), previous, type, staged.nowMs, context),
+      );
+    const base = this.#changes.isSloppy && this.#restartsCounter(name) ? undefined : previous;
+    return withFieldHeader(
+      asIncrement(
+        withoutFieldHeader(next),
+        base && withoutFieldHeader(base),
+        type,
+        staged.nowMs,
+        context,
+      ),
+    );
+  }
+
+  /** Throws if the old total may still be valid, because an increment from 0 would replace it. */
+  #restartsCounter(name: string): boolean {
+    if (!this.#hasExpiredHere(name)) return false;
+    if (readMark(this.#meta.visibleSibling as Sibling)?.isInherited === true)
+      throw new RedisError(unconfirmedExpiryMessage);
+    return true;
+  }
+
+  /**
+   * Stores an existing element again, for example with another expiry. This is not a new value, so a
+   * concurrent write or removal takes precedence.
+   */
+  keep(name: string, value: string): void {
+    const original = this.#originalOf(name);
+    if (this.#known === undefined) this.#write(name, value, original);
+    else this.#put(name, value, false, original);
+  }
+
+  /** Returns undefined if there are no concurrent writes to merge with. */
+  #originalOf(name: string): Sibling | undefined {
+    if (!this.#changes.counterContext(this.#meta.recordKey).isEnabled()) return undefined;
+    return this.#previous(this.#changes.openElement(this.#recordKeyOf(name)), name);
   }
 
   #previous({ record }: StagedRecord, name: string): Sibling | undefined {
@@ -333,7 +399,7 @@ export class KeyElements {
     this.#put(name, value, true);
   }
 
-  #put(name: string, value: string, isNew: boolean, increment?: CounterType): string | undefined {
+  #put(name: string, value: string, isNew: boolean, basis?: WriteBasis): string | undefined {
     if (!this.#isLive() || this.#isLiveButEmpty()) this.#startGeneration();
     const collection = this.#collection();
     const staged = this.#changes.openElement(this.#recordKeyOf(name, isNew));
@@ -341,9 +407,9 @@ export class KeyElements {
     const record =
       dot === undefined
         ? overrideSnapshotElement(staged, collection, !isNew && this.has(name), (issued) =>
-            this.#newSibling(staged, issued, name, value, increment),
+            this.#newSibling(staged, issued, name, value, basis),
           )
-        : putCoveringAll(staged, this.#newSibling(staged, dot, name, value, increment));
+        : putCoveringAll(staged, this.#newSibling(staged, dot, name, value, basis));
     const elements = collection.of(elementKinds[this.kind]);
     const before = isNew ? undefined : elements.set(name, value);
     if (isNew) elements.put(name, value);
@@ -359,14 +425,21 @@ export class KeyElements {
     if (elements?.has(name) !== true) return undefined;
     const staged = this.#changes.openElement(this.#recordKeyOf(name));
     const collection = this.#collection();
-    const dot = collection.snapshots.length === 0 ? staged.issue(staged.vv) : undefined;
-    const isContended = this.#mayMissIncrements();
-    const removed =
-      isContended || staged.mayHaveCounter ? this.#countable(staged, name) : undefined;
+    // The owners that are down may have rewritten the element in a bulk removal or changed its expiry.
+    const mayBeKept = this.#mayMissWrites();
+    const mayBeChunked = mayBeKept && elements.size > maxIndividualRemovals;
+    const dot =
+      collection.snapshots.length > 0 || mayBeChunked ? undefined : staged.issue(staged.vv);
+    const isContended = mayBeKept || this.#mayMissIncrements();
+    const removed = mayBeKept
+      ? this.#previous(staged, name)
+      : isContended || staged.mayHaveCounter
+        ? this.#countable(staged, name)
+        : undefined;
     const tombstone = removed && ((issued: Dot): Sibling => counterTombstone(issued, removed));
     const record =
       dot === undefined
-        ? overrideSnapshotElement(staged, collection, true, tombstone)
+        ? overrideSnapshotElement(staged, collection, true, tombstone, mayBeChunked || undefined)
         : { vv: withDot(staged.vv, dot), siblings: tombstone ? [tombstone(dot)] : [] };
     const before = elements.take(name) as Element;
     const { deadUpTo } = collection.watermark;
@@ -375,6 +448,13 @@ export class KeyElements {
     else if (!isContended && collection.watermark.deadUpTo > deadUpTo)
       this.#coverGone(collection.watermark);
     return before.value;
+  }
+
+  #mayMissWrites(): boolean {
+    const { recordKey } = this.#meta;
+    const context = this.#changes.counterContext(recordKey);
+    if (!context.isInOutage() || !context.isEnabled()) return false;
+    return this.#changes.ringOwners()?.mayMissWrites(recordKey) === true;
   }
 
   /** True if an unreachable owner may be incrementing the elements. */
@@ -391,7 +471,7 @@ export class KeyElements {
     const type = counterTypeOf(this.kind);
     const sibling = this.#previous(staged, name);
     if (type === undefined || sibling === undefined) return undefined;
-    return (sibling.counter ?? parseAmount(type, sibling.bytes)) === undefined
+    return (sibling.counter ?? parseAmount(type, withoutFieldHeader(sibling).bytes)) === undefined
       ? undefined
       : sibling;
   }
@@ -404,7 +484,10 @@ export class KeyElements {
     if (!this.#mayMissIncrements() || this.size > maxIndividualRemovals) return deleteKey();
     const type = counterTypeOf(this.kind) as CounterType;
     const removals = [...this]
-      .filter(({ value }) => parseAmount(type, fromMapKeyPooled(value)) !== undefined)
+      .filter(
+        ({ value }) =>
+          fieldExpiryOf(value) !== 0 || parseAmount(type, fromMapKeyPooled(value)) !== undefined,
+      )
       .map(({ name }) => {
         const staged = this.#changes.openElement(this.#recordKeyOf(name));
         return { staged, removed: this.#previous(staged, name) };
@@ -649,10 +732,12 @@ export class KeyElements {
       this.#changes.heartbeat();
       kept.push(...batch);
     }
+    const originals = kept.map(({ name }) => this.#originalOf(name));
     const { expireAtMs, isNew } = this;
     this.clear();
     if (kept.length > 0) this.#startGeneration(expireAtMs);
-    for (const { name, value } of kept) this.set(name, value);
+    for (const [at, { name, value }] of kept.entries())
+      this.#put(name, value, false, originals[at]);
     this.#isNew = isNew;
   }
 
@@ -731,15 +816,31 @@ export class KeyElements {
   }
 
   /**
-   * Starts a new generation of the key, superseding any elements left from an expired generation.
+   * Starts a new generation of the key. It supersedes the elements of an expired one, unless the
+   * transaction is sloppy (rule: provisional metadata).
    */
   #startGeneration(expireAtMs = 0, fills: readonly Dot[] = []): void {
     this.#isNew = true;
-    const { vv: known, elements } = this.#meta;
-    const vv = this.#isExpired() ? joinVectors(known, elements) : known;
+    const type = elementKinds[this.kind];
+    const isExpired = this.#isExpired();
+    const isUnconfirmed = isExpired && this.#changes.isSloppy;
+    if (isUnconfirmed && this.#changes.ringOwners()?.areUpgraded() !== true)
+      throw new RedisError(unconfirmedExpiryMessage);
+    const vv = isExpired && !isUnconfirmed ? this.#coverExpired() : this.#meta.vv;
     const dot = this.#meta.issue(vv);
-    const bytes = encodeCollectionMeta(elementKinds[this.kind], fills);
+    const bytes = isUnconfirmed
+      ? encodeMetaAfterExpiry(type, this.#meta.record)
+      : encodeCollectionMeta(type, fills);
     const sibling = { ...plainSibling(dot, bytes), kind: siblingKind.collection, expireAtMs };
     this.#changes.change(this.#meta, putCoveringAll({ vv }, sibling));
+  }
+
+  /** Returns a version vector that supersedes the expired elements, including any still in hints. */
+  #coverExpired(): VersionVector {
+    const { elements, expireAtMs, record, recordKey } = this.#meta;
+    const mayMiss = this.#changes.ringOwners()?.mayMissSloppyWrites(recordKey) === true;
+    const expiredUpTo = mayMiss ? timestampFromMs(expireAtMs) - 1 : 0;
+    const { vv } = expiredUpTo > 0 ? withKeyTime(record, 'superseded', expiredUpTo) : record;
+    return joinVectors(vv, elements);
   }
 }

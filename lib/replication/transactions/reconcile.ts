@@ -7,7 +7,11 @@
  *   two collections    none of one type    the other collection
  *   a tombstone        some exist          a collection
  *   a string           some exist          a collection, with the string as a sibling
+ *
+ * In the last case, the string may have superseded the elements by time. The collection is then no
+ * newer than the string, which leaves the decision to the resolution (provisional-metadata.ts).
  */
+import { keyTimeOf } from '../../model/causal/key-times.ts';
 import {
   plainSibling,
   putSibling,
@@ -32,6 +36,7 @@ import {
   elementKinds,
 } from '../../storage/engine/element-keys.ts';
 import { encodeCollectionMeta } from '../../storage/records/base-snapshots.ts';
+import { latestStringOrder } from '../../storage/records/provisional-mark.ts';
 import type { StagedRecord } from '../../storage/replica/staged-record.ts';
 
 /**
@@ -55,7 +60,14 @@ export function planReconciliation(staged: StagedRecord): Reconciliation {
   // Other owners may have a newer string that supersedes the elements.
   if (kind === 0 || compareVersions(staged.stored.vv, record.vv) !== 'equal') return undefined;
   const generation = plainSibling(staged.issue(record.vv), encodeCollectionMeta(kind, []));
-  return putSibling(record, emptyVersionVector, { ...generation, kind: siblingKind.collection });
+  const stringOrder = latestStringOrder(record.siblings);
+  const isUndecided = keyTimeOf(record, 'superseded') > 0;
+  const order = isUndecided ? stringOrder : Math.max(generation.order, stringOrder + 1);
+  return putSibling(record, emptyVersionVector, {
+    ...generation,
+    order,
+    kind: siblingKind.collection,
+  });
 }
 
 /**

@@ -32,19 +32,19 @@ export interface SnapshotVersions {
 
 /**
  * Returns the element's new record. `exists` is true if the element is currently visible. Without
- * `createSibling`, it is removed.
+ * `createSibling`, it is removed. `isChunked` is true if the record needs the marker.
  */
 export function overrideSnapshotElement(
   staged: StagedRecord,
   { snapshots, cleared }: SnapshotVersions,
   exists: boolean,
   createSibling: ((dot: Dot) => Sibling) | undefined,
+  isChunked: boolean = isInChunk(staged.record, { snapshots, cleared }, exists),
 ): Record {
   let record: Record = { vv: joinVectors(staged.vv, snapshots), siblings: [] };
   const add = (create: (dot: Dot) => Sibling): void => {
     record = putSibling(record, emptyVersionVector, create(staged.issue(record.vv)));
   };
-  const isChunked = isInChunk(staged.record, { snapshots, cleared }, exists);
   if (isChunked)
     add((dot) => ({ ...plainSibling(dot, emptyBytes), kind: siblingKind.chunkOverride }));
   if (createSibling !== undefined) add(createSibling);

@@ -10,16 +10,17 @@
 
 import { appendItem, mapDefined } from '../../base/arrays.ts';
 import { assert } from '../../base/assert.ts';
-import { mapKey, maxBorrowedBytes, pooledCopy, sameBytes } from '../../base/bytes.ts';
+import { emptyBytes, mapKey, maxBorrowedBytes, pooledCopy, sameBytes } from '../../base/bytes.ts';
 import { decodeErrorCode } from '../../base/error-codes.ts';
 import { notLoaded, RedisError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { decodePlainValue, encodePlainValue, type PlainValue } from '../../base/plain-value.ts';
+import { counterOf } from '../../model/causal/counter-merge.ts';
 import type { CounterContext } from '../../model/causal/counter-writes.ts';
-import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
+import { type Timestamp, timestampFromMs } from '../../model/causal/hybrid-clock.ts';
 import { plainSibling, type Record, siblingKind } from '../../model/causal/record.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
-import { visibleSibling } from '../../model/causal/visibility.ts';
+import { visibleSibling, winningSibling } from '../../model/causal/visibility.ts';
 import type { Fold } from '../../model/counters/folding.ts';
 import { slotOf } from '../../model/ring/slots.ts';
 import type { Update, VisibleValue } from '../../model/strings/update.ts';
@@ -52,8 +53,13 @@ import type {
 import type { Quorum } from '../coordinator/common/quorum-policy.ts';
 import { executeFold, executePut, executeUpdate } from '../coordinator/common/update-core.ts';
 import { DatabaseView } from './database-view.ts';
-import { type KeyOwnersView, mustDeleteIndividually } from './emptied-keys.ts';
+import {
+  createOwnElementsTombstone,
+  type KeyOwnersView,
+  mustDeleteIndividually,
+} from './emptied-keys.ts';
 import { KeyElements, type PoppedElements, type TransactionChanges } from './key-elements.ts';
+import { keyTimeFor, stampKeyTime, withEndTime } from './key-time-writes.ts';
 import { PatchedValues, toStringPatch } from './patched-values.ts';
 import { planReconciliation, survivingCollection } from './reconcile.ts';
 import { type RecordAccess, RemoteRecords } from './record-operations.ts';
@@ -88,6 +94,10 @@ function stageIfLast({ staged, before, record }: Change): StagedRecord | undefin
   return staged.record === record && before !== record ? staged : undefined;
 }
 
+function isIncrement({ kind }: Update): boolean {
+  return kind === 'increment' || kind === 'increment-float';
+}
+
 /** Up to this many keys are searched linearly. More are indexed in a Map. */
 const fewKeys = 4;
 /** Copying a shorter value again is cheaper than remembering its copy. */
@@ -105,7 +115,7 @@ export class TransactionView implements Coordinator, TransactionChanges {
   readonly written = new WrittenBytes();
   readonly #backend: TransactionBackend;
   readonly #source: RecordSource;
-  readonly #txn: Pick<Transaction, 'once'>;
+  readonly #txn: Pick<Transaction, 'isSloppy' | 'once'>;
   /** Every key that the transaction has opened. */
   stagedRecords: StagedRecord[];
   /**
@@ -145,7 +155,7 @@ export class TransactionView implements Coordinator, TransactionChanges {
     backend: TransactionBackend,
     source: RecordSource,
     stagedRecords: StagedRecord[],
-    txn: Pick<Transaction, 'once'>,
+    txn: Pick<Transaction, 'isSloppy' | 'once'>,
     remoteLogs?: RemoteLogs,
   ) {
     this.#remoteLogs = remoteLogs;
@@ -158,6 +168,10 @@ export class TransactionView implements Coordinator, TransactionChanges {
 
   get isSpeculative(): boolean {
     return this.missing.length > 0 || this.#hasOutdatedLogs;
+  }
+
+  get isSloppy(): boolean {
+    return this.#txn.isSloppy;
   }
 
   /** Called when the body has run. The remote rows may still be those of a different run. */
@@ -316,9 +330,18 @@ export class TransactionView implements Coordinator, TransactionChanges {
   revive(db: number, key: Buffer): void {
     const staged = this.#open(db, key);
     const reconciliation = planReconciliation(staged);
-    if (reconciliation === 'delete') this.deleteKey(db, key);
+    if (reconciliation === 'delete') this.#deleteEmptied(staged);
     else if (typeof reconciliation === 'string') this.elements(db, key, reconciliation).revive();
     else if (reconciliation !== undefined) this.change(staged, reconciliation);
+  }
+
+  /** Deletes a collection that has no elements here, but not those that may still be in hints. */
+  #deleteEmptied(staged: StagedRecord): void {
+    const owners = this.ringOwners();
+    const mayMiss = owners?.mayMissSloppyWrites(staged.recordKey) === true;
+    const tombstone = mayMiss ? createOwnElementsTombstone(staged, owners) : undefined;
+    if (tombstone === undefined) this.#updateAny(staged, { kind: 'delete' }, undefined);
+    else this.change(staged, tombstone);
   }
 
   foldCounter(recordKey: RecordKey, fold: Fold): void {
@@ -383,11 +406,48 @@ export class TransactionView implements Coordinator, TransactionChanges {
     if (elements?.size !== staged.collection.size) return this.updateRecord(staged, update);
     const { result } = executeUpdate(staged, update, this.#backend.limits(), undefined);
     for (const { name } of [...elements]) elements.delete(name);
+    if (staged.visibleSibling !== undefined) this.#deleteEmptied(staged);
     return { ...result, vv: staged.vv };
   }
 
   /** Like `update`, for a key that is open. */
   updateRecord(staged: StagedRecord, update: Update, options?: WriteOptions): UpdateResult {
+    const owners = this.ringOwners();
+    if (owners === undefined || options?.context !== undefined)
+      return this.#updateAny(staged, update, options);
+    if (this.isSloppy && isIncrement(update)) this.#dropExpiredUnconfirmed(staged);
+    const keyTime = keyTimeFor(staged, update, owners);
+    const result = this.#updateAny(staged, update, options);
+    if (this.isSloppy && update.kind === 'delete') this.#deleteExpiredUnconfirmed(staged);
+    if (keyTime !== undefined) this.change(staged, stampKeyTime(staged, keyTime));
+    return result;
+  }
+
+  /**
+   * The owners that are down may have extended the life of a counter that has expired here. An
+   * increment therefore starts a new counter under a new actor, instead of cancelling the old one.
+   */
+  #dropExpiredUnconfirmed(staged: StagedRecord): void {
+    const winner = winningSibling(staged.record.siblings);
+    if (winner?.kind !== siblingKind.value || staged.visibleSibling !== undefined) return;
+    const outageAt = timestampFromMs(this.counterContext(staged.recordKey).outageAtMs());
+    if (counterOf(winner).expiryOrder >= outageAt) return;
+    staged.stored.retireActors?.();
+    this.change(staged, { vv: staged.vv, siblings: [] });
+  }
+
+  /** DEL finds nothing in an expired key, which the owners that are down may have extended. */
+  #deleteExpiredUnconfirmed(staged: StagedRecord): void {
+    if (staged.expireAtMs === 0 || staged.visibleSibling !== undefined) return;
+    this.#updateAny(staged, { kind: 'set', bytes: emptyBytes, expireAtMs: 0 }, undefined);
+    this.#updateAny(staged, { kind: 'delete' }, undefined);
+  }
+
+  #updateAny(
+    staged: StagedRecord,
+    update: Update,
+    options: WriteOptions | undefined,
+  ): UpdateResult {
     const { recordKey } = staged;
     if (survivingCollection(staged) !== undefined) this.revive(recordKey.db, recordKey.key);
     const isCreation = options?.detectsCreation === true && staged.visibleSibling === undefined;
@@ -601,7 +661,7 @@ export class TransactionView implements Coordinator, TransactionChanges {
 
   /** Deletes a key and all its known elements. */
   deleteKey(db: number, key: Buffer): void {
-    this.updateRecord(this.#open(db, key), { kind: 'delete' });
+    this.#updateAny(this.#open(db, key), { kind: 'delete' }, undefined);
   }
 
   recordPop(popped: PoppedElements, remove: () => void): void {
@@ -640,9 +700,10 @@ export class TransactionView implements Coordinator, TransactionChanges {
   }
 
   /** Stages a new record. `undo` reverts any side effects if the change is rolled back. */
-  change(staged: StagedRecord, record: Record, undo?: () => void): void {
+  change(staged: StagedRecord, next: Record, undo?: () => void): void {
     this.heartbeat();
     const collection = staged.accessedCollection;
+    const record = collection === undefined ? next : withEndTime(staged, next, this.ringOwners());
     const before = staged.isChanged ? staged.record : undefined;
     const popped = this.#taking;
     if (collection === undefined)

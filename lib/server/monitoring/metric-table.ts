@@ -314,6 +314,7 @@ export const metricGroups: readonly MetricGroup[] = [
       counter('writes_sloppy', 'Record writes that needed a hint to reach their quorum.'),
       counter('writes_sloppy_owner', 'Writes executed as an owner without a read quorum.'),
       counter('writes_sloppy_fallback', 'Writes executed as a fallback without a read quorum.'),
+      counter('writes_sloppy_wrongtype', 'Keys whose sloppy writes were for another type.'),
       counter('writes_uncertain', 'Writes that failed but may have been applied.'),
       counter(
         'write_quorum_failures',

@@ -102,6 +102,7 @@ function operationFields({ replica, counts, coordination }: DynamoInfoDeps): Inf
     ['writes_sloppy', counts.writesSloppy],
     ['writes_sloppy_owner', counts.writesSloppyOwner],
     ['writes_sloppy_fallback', counts.writesSloppyFallback],
+    ['writes_sloppy_wrongtype', counts.sloppyWrongTypes],
     ['writes_uncertain', counts.writesUncertain],
     ['second_rounds', counts.secondRounds],
     ['cross_group_transactions', counts.crossGroupTransactions],

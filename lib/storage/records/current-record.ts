@@ -160,6 +160,11 @@ export class CurrentRow extends LazyRecord implements CurrentRecord {
     return this.#localActors;
   }
 
+  /** Makes this node write the key under a new actor from now on. */
+  retireActors(): void {
+    this.#localActors = noActors;
+  }
+
   /** See `visibleCollectionKind`. */
   get visibleCollectionKind(): number {
     const { row } = this;

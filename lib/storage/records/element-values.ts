@@ -3,11 +3,17 @@
  * version vector (`cleared`) count as deleted.
  */
 
-import { mapKey } from '../../base/bytes.ts';
+import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { asReset } from '../../model/causal/counter-writes.ts';
-import { type Record, type Sibling, siblingKind } from '../../model/causal/record.ts';
+import { hasCounter, type Record, type Sibling, siblingKind } from '../../model/causal/record.ts';
 import { coversDot, type Dot, type VersionVector } from '../../model/causal/version-vector.ts';
 import { liveSiblings, winningSibling } from '../../model/causal/visibility.ts';
+import {
+  encodeField,
+  fieldExpiryOf,
+  fieldHeaderPrefix,
+  fieldValueOf,
+} from '../../model/collections/hash-fields.ts';
 
 /** Returns all concurrent values of an element as strings, with the winning value first. */
 export function concurrentElementValues(
@@ -15,7 +21,7 @@ export function concurrentElementValues(
   { vv, siblings }: Record,
 ): readonly string[] {
   const visible = { vv, siblings: uncoveredValues(cleared, siblings) };
-  return liveSiblings(visible, 0).map(({ bytes }) => mapKey(bytes));
+  return liveSiblings(visible, 0).map((sibling) => mapKey(withFieldHeader(sibling).bytes));
 }
 
 /** Returns an element's winning value as a string, or undefined if the element is deleted. */
@@ -35,16 +41,34 @@ export function winningElementSibling(
   if (only?.kind === siblingKind.value && !coversDot(cleared, only.dot)) return only;
   const uncovered = uncoveredValues(cleared, siblings);
   const winner = winningSibling(uncovered);
-  if (winner?.kind !== siblingKind.tombstone) return winner;
+  if (winner?.kind !== siblingKind.tombstone) return winner && withFieldHeader(winner);
   // A counter's tombstone removes only what it has seen, so even an earlier write survives it.
   const [survivor] = liveSiblings({ vv: cleared, siblings: uncovered }, 0);
-  return survivor && asReset(survivor, winner);
+  return survivor && withFieldHeader(asReset(survivor, winner));
 }
 
 function uncoveredValues(cleared: VersionVector, siblings: readonly Sibling[]): readonly Sibling[] {
-  return siblings.filter(
+  const uncovered = siblings.filter(
     ({ dot, kind }) => kind !== siblingKind.chunkOverride && !coversDot(cleared, dot),
   );
+  return hasCounter(uncovered) ? uncovered.map(withoutFieldHeader) : uncovered;
+}
+
+/** Gives a hash field with an expiry the form of a string, on which counters are defined. */
+export function withoutFieldHeader(sibling: Sibling): Sibling {
+  const { bytes } = sibling;
+  const stored = bytes[0] === fieldHeaderPrefix[0] ? mapKey(bytes) : '';
+  const expireAtMs = fieldExpiryOf(stored);
+  return expireAtMs === 0
+    ? sibling
+    : { ...sibling, expireAtMs, bytes: fromMapKey(fieldValueOf(stored)) };
+}
+
+/** The inverse of `withoutFieldHeader`. */
+export function withFieldHeader(sibling: Sibling): Sibling {
+  const { bytes, expireAtMs } = sibling;
+  if (expireAtMs === 0) return sibling;
+  return { ...sibling, expireAtMs: 0, bytes: fromMapKey(encodeField(mapKey(bytes), expireAtMs)) };
 }
 
 /**

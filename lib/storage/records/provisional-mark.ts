@@ -11,6 +11,7 @@
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
+import { keyTimeOf } from '../../model/causal/key-times.ts';
 import { type Record, type Sibling, siblingKind } from '../../model/causal/record.ts';
 import { dotBytes } from '../../model/causal/record-codec.ts';
 
@@ -19,7 +20,10 @@ export interface ProvisionalMark {
   readonly isInherited: boolean;
   /** The timestamp of the first sloppy write that changed the expiry, or 0 if none did. */
   readonly expirySince: Timestamp;
-  /** When the key last expired from a TTL set by a sloppy write, or 0 if it never has. */
+  /**
+   * When the key last expired on the writer's side, or 0 if it never has. With `isInherited`, that
+   * expiry was set before the sloppy writes.
+   */
   readonly expiredAtMs: number;
 }
 
@@ -34,8 +38,26 @@ export function isProvisional({ kind, bytes }: Sibling): boolean {
   );
 }
 
-export function hasProvisional({ siblings }: Record): boolean {
-  return siblings.some(isProvisional);
+/** True if the record has a marked sibling, or a collection that a later write may have replaced. */
+export function hasProvisional(record: Record): boolean {
+  return record.siblings.some(
+    (sibling) =>
+      sibling.kind === siblingKind.collection &&
+      (isProvisional(sibling) || sibling.order <= replacedUpTo(record)),
+  );
+}
+
+/** Collections created up to this time must be checked against the writes that followed them. */
+export function replacedUpTo(record: Record): Timestamp {
+  return Math.max(latestStringOrder(record.siblings), keyTimeOf(record, 'superseded'));
+}
+
+/** Returns 0 if no sibling is a string. */
+export function latestStringOrder(siblings: readonly Sibling[]): Timestamp {
+  let latest = 0;
+  for (const { kind, order } of siblings)
+    if (kind === siblingKind.value) latest = Math.max(latest, order);
+  return latest;
 }
 
 /** `value` must not have a mark yet. */

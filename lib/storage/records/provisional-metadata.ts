@@ -4,10 +4,12 @@
  *
  * A node without a read quorum cannot tell whether a key exists or when it expires. It therefore
  * marks the metadata that it writes. The first transaction with a quorum then replays the expiry
- * changes of all siblings in timestamp order.
+ * changes of all siblings in timestamp order. The same step decides between a collection and a
+ * string that was written later without having seen it.
  */
 
 import { type Timestamp, timestampFromMs } from '../../model/causal/hybrid-clock.ts';
+import { keyTimeOf, withKeyTime } from '../../model/causal/key-times.ts';
 import {
   putSibling,
   type Record,
@@ -30,7 +32,14 @@ import {
 import { activeSnapshots, encodeCollectionMeta } from './base-snapshots.ts';
 import type { CurrentRecord } from './current-record.ts';
 import type { ProvisionalMark } from './provisional-mark.ts';
-import { hasProvisional, isProvisional, readMark, withMark } from './provisional-mark.ts';
+import {
+  hasProvisional,
+  isProvisional,
+  latestStringOrder,
+  readMark,
+  replacedUpTo,
+  withMark,
+} from './provisional-mark.ts';
 
 /**
  * Returns the record with its collection marked, or undefined if it shows no collection. `before`
@@ -53,50 +62,86 @@ export function markProvisional(
   const expireAtMs = shown.expireAtMs || (isFallback ? oldExpiry : 0);
   const dot = current.issue(record.vv);
   const mark =
-    previous === undefined
-      ? markOfNewGeneration(before, nowMs)
-      : (readMark(previous) ?? inheritedMark);
+    readMark(shown) ?? (previous === undefined ? newMark : (readMark(previous) ?? inheritedMark));
   const bytes = withMark(encodeCollectionMeta(typeOf(shown), activeSnapshots(record)), {
     ...mark,
     expirySince: mark.expirySince || (expireAtMs === oldExpiry ? 0 : dot.timestamp),
   });
-  return replaceSibling(record, shown.dot, { ...shown, dot, expireAtMs, bytes });
+  const order = Math.max(shown.order, latestStringOrder(record.siblings) + 1);
+  return replaceSibling(record, shown.dot, { ...shown, dot, order, expireAtMs, bytes });
 }
 
 const inheritedMark: ProvisionalMark = { isInherited: true, expirySince: 0, expiredAtMs: 0 };
+const newMark: ProvisionalMark = { ...inheritedMark, isInherited: false };
 
-/** A sloppy expiry that has passed must still reach the elements on the other nodes. */
-function markOfNewGeneration({ siblings }: Record, nowMs: number): ProvisionalMark {
-  const old = winningSibling(siblings);
-  const expirySince = old && isExpired(old.expireAtMs, nowMs) && readMark(old)?.expirySince;
-  return expirySince
-    ? { isInherited: false, expirySince, expiredAtMs: old.expireAtMs }
-    : { ...inheritedMark, isInherited: false };
+/**
+ * Returns the metadata with which a sloppy write recreates an expired collection. The other owners
+ * may have extended its life, so it keeps the old snapshots and leaves the elements to the resolution.
+ */
+export function encodeMetaAfterExpiry(type: number, record: Record): Buffer {
+  const expired = winningSibling(record.siblings) as Sibling;
+  const expirySince = readMark(expired)?.expirySince ?? 0;
+  const mark = { isInherited: expirySince === 0, expirySince, expiredAtMs: expired.expireAtMs };
+  return withMark(encodeCollectionMeta(type, activeSnapshots(record)), mark);
 }
 
-/** Decides the key's final type and expiry. The record must have a provisional sibling. */
-export function resolveProvisional(current: CurrentRecord): Record {
+export interface Resolution {
+  readonly record: Record;
+  /** True if the key had another type than a sloppy write expected, so that write has no effect. */
+  readonly hasWrongType: boolean;
+}
+
+/** Decides the key's final type and expiry. The record must satisfy `hasProvisional`. */
+export function resolveProvisional(current: CurrentRecord): Resolution {
   const { elements, nowMs, record } = current;
   const { siblings } = withoutCollections(record);
   const written = withUndelivered(current);
   const outcome = replay(record, elements, nowMs);
-  if (outcome === undefined) return { vv: joinVectors(record.vv, written), siblings };
+  const hasWrongType = hasWriteOfWrongType(record, outcome, nowMs);
+  if (outcome === undefined)
+    return { record: { vv: joinVectors(record.vv, written), siblings }, hasWrongType };
   const { type, expireAtMs, isExplicit, expiredUpTo } = outcome;
+  // The chunks of a snapshot are written before the generation that uses them begins.
+  const isLater = (sibling: Sibling): boolean =>
+    !isProvisional(sibling) && sibling.order > expiredUpTo;
+  const kept = activeSnapshots({ vv: record.vv, siblings: record.siblings.filter(isLater) });
   const expired = written
+    .filter(({ actor }) => !kept.some((snapshot) => snapshot.actor === actor))
     .map(({ actor, timestamp }) => ({ actor, timestamp: Math.min(timestamp, expiredUpTo) }))
     .filter(({ timestamp }) => timestamp > 0);
   const vv = joinVectors(record.vv, expired);
   const dot = current.issue(record.vv);
   const bytes = encodeCollectionMeta(type, activeSnapshots({ vv, siblings: record.siblings }));
+  const known = knownCollection(record);
+  const replacedAt = replacedUpTo(record);
+  // Writing unchanged metadata again would compete with an expiry that this node has missed.
+  const isUnchanged =
+    known?.expireAtMs === expireAtMs && known.order > replacedAt && known.bytes.equals(bytes);
   // `stateOf` treats an order that differs from the dot as an explicit EXPIRE or PERSIST.
-  const order = isExplicit ? outcome.order : dot.timestamp;
-  return putSibling({ vv, siblings }, emptyVersionVector, {
-    dot,
-    order,
-    kind: siblingKind.collection,
-    expireAtMs,
-    bytes,
-  });
+  const order = Math.max(isExplicit ? outcome.order : dot.timestamp, replacedAt + 1);
+  const sibling = { dot, order, kind: siblingKind.collection, expireAtMs, bytes };
+  const resolved = isUnchanged
+    ? { vv, siblings: record.siblings.filter((one) => one === known || siblings.includes(one)) }
+    : putSibling({ vv, siblings }, emptyVersionVector, sibling);
+  return { record: withKeyTime(resolved, 'resolved', dot.timestamp), hasWrongType };
+}
+
+/** An overwrite is valid on any type, and so is any write after the expiry. */
+function hasWriteOfWrongType(
+  record: Record,
+  outcome: KeyState | undefined,
+  nowMs: number,
+): boolean {
+  const marked = record.siblings.filter(isProvisional);
+  const stringOrder = latestStringOrder(record.siblings);
+  if (outcome === undefined)
+    return stringOrder > 0 && marked.some(({ dot }) => dot.timestamp > stringOrder);
+  const isIncrement = ({ counter, order }: Sibling): boolean =>
+    counter?.baseOrder === 0 && order >= outcome.order;
+  if (!isExpired(outcome.expireAtMs, nowMs) && record.siblings.some(isIncrement)) return true;
+  return marked.some(
+    (one) => typeOf(one) !== outcome.type && one.dot.timestamp > outcome.expiredUpTo,
+  );
 }
 
 /** Extends `elements` to the writes that may still be in handoff, which all precede the last mark. */
@@ -133,32 +178,92 @@ interface KeyState {
   readonly expiredUpTo: Timestamp;
 }
 
-/** Returns undefined if the key holds a string, on which the sloppy writes would have failed. */
-function replay(
-  { vv, siblings }: Record,
-  elements: VersionVector,
-  nowMs: number,
-): KeyState | undefined {
+/** Returns undefined if no collection remains, because a string has preceded or replaced it. */
+function replay(record: Record, elements: VersionVector, nowMs: number): KeyState | undefined {
+  const { vv, siblings } = record;
   const marked = siblings.filter(isProvisional).sort((a, b) => a.dot.timestamp - b.dot.timestamp);
-  const latest = marked.at(-1) as Sibling;
-  const others = siblings.filter((sibling) => !isProvisional(sibling));
-  const known = winningSibling(others);
-  const base =
-    known?.kind === siblingKind.collection
-      ? known
-      : marked.findLast((sibling) => readMark(sibling)?.isInherited);
-  if (base === undefined && visibleSibling({ vv, siblings: others }, nowMs) !== undefined)
-    return undefined;
+  const hasString = visibleSibling(withoutCollections(record), nowMs) !== undefined;
+  const known = knownCollection(record);
+  const inherited = marked.findLast((sibling) => readMark(sibling)?.isInherited);
+  if (known === undefined && hasString && !isStillThere(inherited, record)) return undefined;
 
-  let state = stateOf(base ?? (marked[0] as Sibling));
+  const base = known ?? inherited ?? (marked[0] as Sibling);
+  let state = initialState(base);
   for (const sibling of marked) state = applyExpiryChanges(state, sibling);
+  const writes = [
+    ...marked.map(({ dot }) => dot),
+    ...elements.filter((dot) => !coversDot(vv, dot)),
+  ];
+  const isWrittenAfter = (limit: Timestamp): boolean =>
+    writes.some(({ timestamp }) => timestamp > limit);
+
+  if (isSuperseded(base, record)) {
+    const supersededUpTo = keyTimeOf(record, 'superseded');
+    if (!isWrittenAfter(supersededUpTo)) return undefined;
+    if (state.writtenAt < supersededUpTo) state = { ...state, expireAtMs: 0, isExplicit: false };
+  }
+  state = { ...state, expiredUpTo: Math.max(state.expiredUpTo, lastSuperseded(record, marked)) };
   if (!isExpired(state.expireAtMs, nowMs)) return state;
 
   const expiredUpTo = Math.max(state.expiredUpTo, lastExpiredTimestamp(state, marked));
-  const isRecreated = [latest.dot, ...elements].some(({ timestamp }) => timestamp > expiredUpTo);
-  if (!isRecreated) return { ...state, expiredUpTo };
-  const type = latest.dot.timestamp > expiredUpTo ? typeOf(latest) : state.type;
+  if (!isWrittenAfter(expiredUpTo))
+    return hasString && latestStringOrder(siblings) > expiredUpTo
+      ? undefined
+      : { ...state, expiredUpTo };
+  const latest = marked.at(-1);
+  const type = latest && latest.dot.timestamp > expiredUpTo ? typeOf(latest) : state.type;
   return { ...state, type, expireAtMs: 0, isExplicit: false, expiredUpTo };
+}
+
+/** Returns the metadata that was written with a read quorum, if any. */
+function knownCollection(record: Record): Sibling | undefined {
+  const known = record.siblings.filter(
+    (one) => one.kind === siblingKind.collection && !isProvisional(one),
+  );
+  return winningSibling(known.filter((one) => !isSuperseded(one, record))) ?? winningSibling(known);
+}
+
+/** True for a collection that began before a write that superseded elements by time. */
+function isSuperseded({ kind, order }: Sibling, record: Record): boolean {
+  const hasTime = keyTimeOf(record, 'superseded') > 0;
+  return hasTime && kind === siblingKind.collection && order <= replacedUpTo(record);
+}
+
+/** Returns the key time `superseded` if it concerns the writes that are being resolved, or else 0. */
+function lastSuperseded(record: Record, marked: readonly Sibling[]): Timestamp {
+  const timestamp = keyTimeOf(record, 'superseded');
+  const hasString = latestStringOrder(record.siblings) > 0;
+  if (!hasString && marked.some((one) => isExtendedPast(one, timestamp))) return 0;
+  // A sloppy write after an expiry starts a generation that still contains the older elements.
+  const hasOlderElements =
+    timestamp > keyTimeOf(record, 'resolved') &&
+    marked.some((one) => readMark(one)?.expiredAtMs !== 0);
+  return hasOlderElements || record.siblings.some((one) => isSuperseded(one, record))
+    ? timestamp
+    : 0;
+}
+
+/** True if a sloppy write has found a collection, and no node has seen that collection end. */
+function isStillThere(inherited: Sibling | undefined, record: Record): boolean {
+  if (inherited === undefined || readMark(inherited)?.expiredAtMs !== 0) return false;
+  return inherited.order > keyTimeOf(record, 'ended');
+}
+
+/** An inherited expiry that has passed applies unless another sibling knows of a later one. */
+function initialState(base: Sibling): KeyState {
+  const state = stateOf(base);
+  const { isInherited, expiredAtMs } = readMark(base) ?? inheritedMark;
+  if (!isInherited || expiredAtMs === 0) return state;
+  return { ...state, order: 0, expireAtMs: expiredAtMs, isExplicit: false, writtenAt: 0 };
+}
+
+/** True if a sloppy write had set a later expiry by the time at which another node saw one pass. */
+function isExtendedPast(sibling: Sibling, timestamp: Timestamp): boolean {
+  const { expirySince, expiredAtMs } = readMark(sibling) ?? inheritedMark;
+  if (expirySince === 0 || expirySince > timestamp) return false;
+  return expiredAtMs === 0
+    ? endOf(stateOf(sibling)) > timestamp
+    : timestampFromMs(expiredAtMs) > timestamp + 1;
 }
 
 /**
@@ -173,10 +278,10 @@ function lastExpiredTimestamp(state: KeyState, marked: readonly Sibling[]): Time
 }
 
 function applyExpiryChanges(state: KeyState, sibling: Sibling): KeyState {
-  const { expirySince, expiredAtMs } = readMark(sibling) ?? inheritedMark;
+  const { isInherited, expirySince, expiredAtMs } = readMark(sibling) ?? inheritedMark;
   if (expirySince === 0) return state;
   const latest = stateOf(sibling);
-  if (expiredAtMs === 0) return applyExpiry(state, latest, expirySince);
+  if (expiredAtMs === 0 || isInherited) return applyExpiry(state, latest, expirySince);
   const earlier = { ...latest, expireAtMs: expiredAtMs, isExplicit: true, writtenAt: expirySince };
   const expired = applyExpiry(state, earlier, expirySince);
   return latest.isExplicit ? applyExpiry(expired, latest, sibling.order) : expired;

@@ -35,6 +35,7 @@ export interface StoredKey extends CurrentRecord {
   /** Optional shortcuts that avoid decoding the record. See `CurrentRow`. */
   readonly visibleCollectionKind?: number;
   readonly soleDot?: Dot | undefined;
+  retireActors?(): void;
   issueFor(current: Pick<CurrentRecord, 'vv' | 'record'>, context: VersionVector): Dot;
 }
 

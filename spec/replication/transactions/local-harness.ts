@@ -106,6 +106,7 @@ export class LocalTransactionHarness {
       unackedPops: {
         trackLocal: () => ({ receipt: emptyBytes, confirm: noop, requeue: noop }),
         create: (popped) => ({ number: 0, popped, sent: undefined }),
+        holdsPopOf: () => false,
         trackCreated: noop,
         trackCoordinated: (popped) => ({ number: 0, popped, sent: undefined }),
       },

@@ -25,7 +25,9 @@ describe('an expiry whose writer has timestamps that run ahead', () => {
       (sibling) => ({ ...sibling, kind: siblingKind.collection }),
     );
     const record = { vv: [owner, fallback], siblings };
-    const { vv } = resolveProvisional({
+    const {
+      record: { vv },
+    } = resolveProvisional({
       ...record,
       record,
       elements: [old, late],

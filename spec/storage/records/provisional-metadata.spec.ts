@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { timestampFromMs } from '../../../lib/model/causal/hybrid-clock.ts';
+import { keyTimeOf } from '../../../lib/model/causal/key-times.ts';
 import {
   emptyRecord,
   mergeRecords,
@@ -21,6 +22,7 @@ import { visibleSibling } from '../../../lib/model/causal/visibility.ts';
 import { activeSnapshots } from '../../../lib/storage/records/base-snapshots.ts';
 import { hasProvisional, readMark } from '../../../lib/storage/records/provisional-mark.ts';
 import {
+  encodeMetaAfterExpiry,
   markProvisional,
   resolveProvisional,
   visibleOnceResolved,
@@ -35,8 +37,14 @@ const dotAt = (actor: number, atMs: number, tick = 0): Dot => ({
   timestamp: timestampFromMs(atMs) + tick,
 });
 
-function collection(before: Record, dot: Dot, expireAtMs: number, order = dot.timestamp): Record {
-  const sibling = { ...plainSibling(dot, Buffer.of(1), expireAtMs), order };
+function collection(
+  before: Record,
+  dot: Dot,
+  expireAtMs: number,
+  order = dot.timestamp,
+  bytes: Buffer = Buffer.of(1),
+): Record {
+  const sibling = { ...plainSibling(dot, bytes, expireAtMs), order };
   return putCoveringAll(before, { ...sibling, kind: siblingKind.collection });
 }
 
@@ -70,9 +78,15 @@ describe('provisional metadata', () => {
         advance(gapMs);
         const shown = visibleSibling(onFallback, nowMs);
         const expireAtMs = ttlMs ? nowMs + ttlMs : (shown?.expireAtMs ?? 0);
-        const superseded = shown === undefined ? written.slice(1) : [];
-        const known = { ...onFallback, vv: makeVersionVector([...onFallback.vv, ...superseded]) };
-        const after = collection(known, dotAt(actors.fallback, nowMs), expireAtMs, shown?.order);
+        const isExpired = shown === undefined && onFallback.siblings.length > 0;
+        const bytes = isExpired ? encodeMetaAfterExpiry(1, onFallback) : shown?.bytes;
+        const after = collection(
+          onFallback,
+          dotAt(actors.fallback, nowMs),
+          expireAtMs,
+          shown?.order,
+          bytes,
+        );
         const element = dotAt(actors.fallbackElements, nowMs, 1);
         onFallback = markProvisional(
           current(after, nowMs, dotAt(actors.fallback, nowMs, 2)),
@@ -85,7 +99,7 @@ describe('provisional metadata', () => {
       }
       advance(waitMs);
       const merged = mergeRecords(onOwner, onFallback);
-      const resolved = resolveProvisional(
+      const { record: resolved } = resolveProvisional(
         current(merged, nowMs, dotAt(actors.resolver, nowMs, 3), written),
       );
       expect(hasProvisional(resolved)).to.equal(false);
@@ -97,6 +111,41 @@ describe('provisional metadata', () => {
       expect(visibleOnceResolved(merged, nowMs)?.expireAtMs).to.equal(expiry);
     });
     fc.assert(property, { seed: 77, numRuns: 2000 });
+  });
+
+  it('keeps an expiry that the resolving node has missed', () => {
+    const stale = collection(emptyRecord, dotAt(actors.owner, startMs), 0);
+    const expiring = collection(
+      stale,
+      dotAt(actors.owner, startMs + 1),
+      startMs + 900,
+      timestampFromMs(startMs),
+    );
+    const created = collection(emptyRecord, dotAt(actors.fallback, startMs + 2), 0);
+    const sloppy = markProvisional(
+      current(created, startMs + 2, dotAt(actors.fallback, startMs + 3)),
+      emptyRecord,
+      true,
+    );
+    const merged = mergeRecords(stale, sloppy as Record);
+    const { record } = resolveProvisional(
+      current(merged, startMs + 4, dotAt(actors.resolver, startMs + 4)),
+    );
+    expect(visibleSibling(mergeRecords(record, expiring), startMs + 5)?.expireAtMs).to.equal(
+      startMs + 900,
+    );
+  });
+
+  it('is read from a stored record with all key times and an inherited expiry', () => {
+    const text = readFileSync(new URL('../../fixtures/key-times-v1', import.meta.url), 'latin1');
+    const { record } = decodeRecordRow(Buffer.from(text.trim(), 'hex'));
+    const names = ['superseded', 'ended', 'deleted', 'resolved'] as const;
+    expect(names.map((name) => keyTimeOf(record, name) - timestampFromMs(startMs))).to.deep.equal([
+      1, 2, 3, 4,
+    ]);
+    expect(record.siblings.map(readMark)).to.deep.equal([
+      { isInherited: true, expirySince: 0, expiredAtMs: startMs + 5 },
+    ]);
   });
 
   it('is read from the stored record and hint of version 1', () => {

@@ -17,6 +17,8 @@ export class OperationCounts {
   /** Commands and transactions that this node executed without a read quorum, by its role. */
   writesSloppyOwner = 0;
   writesSloppyFallback = 0;
+  /** Keys on which sloppy writes had no effect, because the key had another type. */
+  sloppyWrongTypes = 0;
   /** Operations forwarded to another coordinator. */
   forwards = 0;
   /**
@@ -66,6 +68,10 @@ export class OperationCounts {
     else this.writesSloppyOwner += 1;
   }
 
+  countWrongType(): void {
+    this.sloppyWrongTypes += 1;
+  }
+
   reset(): void {
     this.reads = 0;
     this.writes = 0;
@@ -75,6 +81,7 @@ export class OperationCounts {
     this.writesSloppy = 0;
     this.writesSloppyOwner = 0;
     this.writesSloppyFallback = 0;
+    this.sloppyWrongTypes = 0;
     this.forwards = 0;
     this.secondRounds = 0;
     this.orderedCommits = 0;

@@ -6,12 +6,16 @@
  */
 
 import { fromMapKey, mapKey } from '../../../base/bytes.ts';
-import { plainSibling, type Sibling } from '../../../model/causal/record.ts';
-import { coversDot, type Dot, type VersionVector } from '../../../model/causal/version-vector.ts';
-import { winningSibling } from '../../../model/causal/visibility.ts';
+import {
+  plainSibling,
+  type Record,
+  type Sibling,
+  siblingKind,
+} from '../../../model/causal/record.ts';
+import { coversDot, type Dot, emptyVersionVector } from '../../../model/causal/version-vector.ts';
 import { chunkKind, decodeChunk } from '../../../model/collections/chunks.ts';
 import type { Elements } from '../../../model/collections/elements.ts';
-import { addsToSnapshot } from '../../records/element-values.ts';
+import { addsToSnapshot, winningElementSibling } from '../../records/element-values.ts';
 
 interface LoadedSnapshot {
   readonly dot: Dot;
@@ -59,14 +63,22 @@ export class BaseSnapshotLoader {
   }
 
   /**
-   * Applies an element's own row. It supersedes the element in every snapshot that `seen` covers,
-   * and the latest remaining value wins. Returns false if no snapshot is of this kind.
+   * Applies an element's own row. It supersedes the element in every snapshot that it has seen or
+   * that precedes its override marker, and the latest remaining value wins. Returns false if no snapshot is of this kind.
    */
-  applyRow(name: string, kind: number, seen: VersionVector, visible: Sibling | undefined): boolean {
+  applyRow(
+    name: string,
+    kind: number,
+    { vv, siblings }: Record,
+    visible: Sibling | undefined,
+  ): boolean {
     const loaded = this.snapshots.filter((snapshot) => snapshot.kind === kind);
     const newest = loaded.at(-1);
     if (newest === undefined) return false;
-    for (const { dot, elements } of loaded) if (coversDot(seen, dot)) elements.remove(name);
+    const marker = siblings.findLast((sibling) => sibling.kind === siblingKind.chunkOverride);
+    const overriddenAt = visible === undefined ? (marker?.dot.timestamp ?? 0) : 0;
+    for (const { dot, elements } of loaded)
+      if (coversDot(vv, dot) || dot.timestamp < overriddenAt) elements.remove(name);
     if (visible === undefined) return true;
     const isNewer = ({ dot, elements }: LoadedSnapshot): boolean =>
       dot.timestamp > visible.order && elements.has(name);
@@ -76,7 +88,10 @@ export class BaseSnapshotLoader {
       const isBase = value !== undefined && addsToSnapshot(visible, dot);
       return isBase ? [plainSibling(dot, fromMapKey(value))] : [];
     });
-    newest.elements.put(name, mapKey((winningSibling([...bases, visible]) ?? visible).bytes));
+    newest.elements.put(
+      name,
+      mapKey((winningElementSibling(emptyVersionVector, [...bases, visible]) ?? visible).bytes),
+    );
     return true;
   }
 }

@@ -1,0 +1,52 @@
+/** Decides which writes leave a time in their key's record (rule: key times). */
+
+import { type Timestamp, timestampFromMs } from '../../model/causal/hybrid-clock.ts';
+import { type KeyTime, withKeyTime } from '../../model/causal/key-times.ts';
+import type { Record } from '../../model/causal/record.ts';
+import { holdsCollection } from '../../model/causal/visibility.ts';
+import type { Update } from '../../model/strings/update.ts';
+import { latestStringOrder } from '../../storage/records/provisional-mark.ts';
+import type { StagedRecord } from '../../storage/replica/staged-record.ts';
+import { isBlindSet } from '../coordinator/common/update-core.ts';
+import type { KeyOwnersView } from './emptied-keys.ts';
+
+/** Returns the time that a client's update must leave, if any. Call this before the update. */
+export function keyTimeFor(
+  staged: StagedRecord,
+  update: Update,
+  owners: KeyOwnersView,
+): KeyTime | undefined {
+  const { recordKey } = staged;
+  if (update.kind === 'set')
+    return isBlindSet(update) && owners.mayMissWrites(recordKey) ? 'superseded' : undefined;
+  // A client that has read the collection has not seen the elements that are yet to be requeued.
+  if (update.kind !== 'delete' || update.onlyString || staged.accessedCollection) return undefined;
+  const mayHavePop =
+    owners.holdsPop(recordKey) || (!owners.areAllUp(recordKey) && staged.holdsCollection());
+  return mayHavePop ? 'deleted' : undefined;
+}
+
+export function stampKeyTime(staged: StagedRecord, name: KeyTime): Record {
+  return withKeyTime(staged.record, name, nowOf(staged, name));
+}
+
+/** Adds the time `ended` to a write that removes the key's collection, if it needs one. */
+export function withEndTime(
+  staged: StagedRecord,
+  next: Record,
+  owners: KeyOwnersView | undefined,
+): Record {
+  if (owners === undefined || holdsCollection(next) || !staged.holdsCollection()) return next;
+  // A string always needs it, because a partition may have begun without being noticed yet.
+  const isString = latestStringOrder(next.siblings) > 0;
+  if (!isString && !owners.mayMissSloppyWrites(staged.recordKey)) return next;
+  return withKeyTime(next, 'ended', nowOf(staged, 'ended'));
+}
+
+/** Timestamps run ahead after a crash, which must not supersede elements that are yet to be written. */
+function nowOf(staged: StagedRecord, name: KeyTime): Timestamp {
+  const { timestamp } = staged.issue(staged.vv);
+  return name === 'superseded'
+    ? Math.min(timestamp, timestampFromMs(staged.nowMs + 1) - 1)
+    : timestamp;
+}
