@@ -328,26 +328,16 @@ export class KeyElements {
   ): Sibling {
     const next = plainSibling(dot, fromMapKeyPooled(value));
     if (typeof basis === 'object') return asExpiryChange({ ...basis, dot, bytes: next.bytes });
-    const increment = basis;
-    const type = increment ?? counterTypeOf(this.kind);
+    const type = basis ?? counterTypeOf(this.kind);
     if (type === undefined) return next;
     const context = this.#changes.counterContext(staged.recordKey);
-    const needsPrevious = staged.mayHaveCounter || (increment !== undefined && context.isEnabled());
-    const previous = needsPrevious ? this.#previous(staged, name) : undefined;
-    if (increment === undefined)
-      return withFieldHeader(
-        asOverwrite(withoutFieldHeader(next), previous, type, staged.nowMs, context),
-      );
-    const base = this.#changes.isSloppy && this.#restartsCounter(name) ? undefined : previous;
-    return withFieldHeader(
-      asIncrement(
-        withoutFieldHeader(next),
-        base && withoutFieldHeader(base),
-        type,
-        staged.nowMs,
-        context,
-      ),
-    );
+    const isIncrement = basis !== undefined;
+    const restarts = isIncrement && this.#changes.isSloppy && this.#restartsCounter(name);
+    const needsPrevious = staged.mayHaveCounter || (isIncrement && context.isEnabled());
+    const previous = needsPrevious && !restarts ? this.#previous(staged, name) : undefined;
+    const write = isIncrement ? asIncrement : asOverwrite;
+    const before = previous && withoutFieldHeader(previous);
+    return withFieldHeader(write(withoutFieldHeader(next), before, type, staged.nowMs, context));
   }
 
   /** Throws if the old total may still be valid, because an increment from 0 would replace it. */
@@ -431,11 +421,9 @@ export class KeyElements {
     const dot =
       collection.snapshots.length > 0 || mayBeChunked ? undefined : staged.issue(staged.vv);
     const isContended = mayBeKept || this.#mayMissIncrements();
-    const removed = mayBeKept
-      ? this.#previous(staged, name)
-      : isContended || staged.mayHaveCounter
-        ? this.#countable(staged, name)
-        : undefined;
+    const needsTombstone = isContended || staged.mayHaveCounter;
+    const previous = needsTombstone ? this.#previous(staged, name) : undefined;
+    const removed = mayBeKept || this.#isCountable(previous) ? previous : undefined;
     const tombstone = removed && ((issued: Dot): Sibling => counterTombstone(issued, removed));
     const record =
       dot === undefined
@@ -450,6 +438,7 @@ export class KeyElements {
     return before.value;
   }
 
+  /** True if the owners that are down could accept writes, and tombstones can record a value. */
   #mayMissWrites(): boolean {
     const { recordKey } = this.#meta;
     const context = this.#changes.counterContext(recordKey);
@@ -466,14 +455,11 @@ export class KeyElements {
     return this.#changes.ringOwners()?.areAllUp(recordKey) === false;
   }
 
-  /** Returns the element's sibling if it is a counter, or a number that could become one. */
-  #countable(staged: StagedRecord, name: string): Sibling | undefined {
+  /** True for a counter, or a number that could become one. */
+  #isCountable(sibling: Sibling | undefined): boolean {
     const type = counterTypeOf(this.kind);
-    const sibling = this.#previous(staged, name);
-    if (type === undefined || sibling === undefined) return undefined;
-    return (sibling.counter ?? parseAmount(type, withoutFieldHeader(sibling).bytes)) === undefined
-      ? undefined
-      : sibling;
+    if (type === undefined || sibling === undefined) return false;
+    return (sibling.counter ?? parseAmount(type, withoutFieldHeader(sibling).bytes)) !== undefined;
   }
 
   /**
