@@ -14,7 +14,17 @@ import type { SimOutcome } from './simulate.ts';
 import { runWorkload, type WorkloadHarness, type WorkloadResult } from './workload-harness.ts';
 
 const members = 5;
-const faultKinds = ['link', 'link', 'link', 'one-way', 'hold', 'reset', 'crash', 'split'] as const;
+const faultKinds = [
+  'link',
+  'link',
+  'link',
+  'one-way',
+  'hold',
+  'reset',
+  'lossy',
+  'crash',
+  'split',
+] as const;
 /** A string's values have this many digits, so that the reply of APPEND gives a position. */
 const valueDigits = 5;
 const script = `local replies = {}

@@ -133,6 +133,25 @@ describe('ordered commit', () => {
     }
   });
 
+  it('keeps the order of a pipeline whose first request is refused once', async () => {
+    const { ring } = await startRing();
+    const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', 'k')) as string[];
+    const client = Number(owners[2]?.slice(1)) - 1;
+    const transport = ring.at(client).transport as Transport;
+    const call = transport.call.bind(transport);
+    const refused = new Deferred<Buffer>();
+    let forwards = 0;
+    transport.call = (peer, kind, ...rest) =>
+      kind === pipelineKinds.forward && ++forwards === 1 ? refused : call(peer, kind, ...rest);
+    const connection = ring.connect(client);
+    const replies = [connection.send('RPUSH', 'k', 'first')];
+    await ring.time.advance(1);
+    replies.push(connection.send('RPUSH', 'k', 'second'), connection.send('LRANGE', 'k', 0, -1));
+    await ring.time.advance(20);
+    refused.reject(new PeerError('overloaded'));
+    expect(await ring.time.run(Promise.all(replies))).to.deep.equal([1, 2, ['first', 'second']]);
+  });
+
   for (const strict of ['yes', 'no']) {
     it(`never runs a read after the write that follows it in a pipeline (strict: ${strict})`, async () => {
       const { ring } = await startRing(3, strict);

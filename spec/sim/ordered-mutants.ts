@@ -113,6 +113,18 @@ export const orderedMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'request-overtakes-retry',
+    why: 'a request executes although the one before it has failed and will be retried',
+    only: 'list-append',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/request-chain.ts',
+        find: 'if (followsBy === 0) return',
+        replace: 'if (followsBy >= 0) return',
+      },
+    ],
+  },
+  {
     name: 'strict-reads-overlap',
     why: 'of two pipelined reads of a string, the later one returns the older value',
     only: 'list-append',

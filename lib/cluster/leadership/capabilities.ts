@@ -63,7 +63,7 @@ const capabilityNames = [
   'piecewise-values',
   // Field expiry, eviction and the commands added since Redis 7.0.
   'redis-8',
-  // Separate recovery of proposals, relayed pop acknowledgements, and cutoffs in version vectors.
+  // Separate recovery of proposals, chained requests, relayed pop acknowledgements and key times.
   'version-0.4',
 ] as const;
 export type Capability = (typeof capabilityNames)[number];

@@ -21,6 +21,7 @@ import { pipelineKinds } from './peer-kinds.ts';
 import { PendingCommits } from './pending-commits.ts';
 import type { PipelineDeps } from './pipeline.ts';
 import { WritePipeline } from './pipeline.ts';
+import { RequestChain } from './request-chain.ts';
 
 export interface PipelineComponents
   extends Pick<PipelineDeps, 'forwarder' | 'locks' | 'quorum' | 'isSingleNode' | 'holdsOnlyCopy'> {
@@ -58,6 +59,7 @@ export function createPipeline(
     ...components,
     commitMessages: new RequestBatcher(node, pipelineKinds.commit),
     pendingCommits: new PendingCommits(),
+    chain: new RequestChain(),
     claimed: new LockTable(),
     holdings: new SlotHoldings(components.consensus.proposer),
     records: replica.staging,

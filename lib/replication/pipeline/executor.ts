@@ -32,6 +32,7 @@ import { KeyRequest } from './key-request.ts';
 import { lockRetryMs } from './lease-scheduler.ts';
 import type { LoadedRecords } from './loaded-records.ts';
 import { ParticipantRequest } from './participant-request.ts';
+import type { RequestChain } from './request-chain.ts';
 import { completeSloppyRun, createResolution, needsResolution } from './sloppy-execution.ts';
 import { TransactionRequest } from './transaction-request.ts';
 import { hasRemoteKeys } from './transaction-routing.ts';
@@ -40,6 +41,7 @@ import { requestTimeoutError } from './write-request.ts';
 
 export interface ExecutorDeps {
   readonly backends: { readonly singleNode: TransactionBackend; readonly ring: TransactionBackend };
+  readonly chain: RequestChain;
   readonly counts: OperationCounts;
   readonly leadership: LeadershipView;
   readonly records: ReplicaStore;
@@ -103,6 +105,7 @@ export class Executor {
       if (nowMs > endAtMs || mustWait(records, request)) batch.defer(request);
       else if (records.isSpeculative) this.#run(records, request, undefined);
       else if (request.isOverdue(nowMs)) request.fail(requestTimeoutError());
+      else if (this.#deps.chain.isBrokenBefore(request)) request.fail(new NotCoordinator());
       else if (!(records.areLocal(request) && this.tryOverwrite(request, batch))) {
         const edits = this.#editsAfter(requests, at, nowMs);
         at += edits?.length ?? 0;
@@ -191,7 +194,7 @@ export class Executor {
     for (; end < requests.length; end += 1) {
       const next = requests[end] as WriteRequest;
       if (!next.editsString || next.w !== w || next.recordKeys[0]?.id !== recordKeys[0]?.id) break;
-      if (next.policy.strict !== policy.strict) break;
+      if (next.policy.strict !== policy.strict || this.#deps.chain.isBrokenBefore(next)) break;
       if (!next.isPending || next.isOverdue(nowMs) || this.#isStale(next)) break;
     }
     return end > at + 1 ? requests.slice(at + 1, end) : undefined;

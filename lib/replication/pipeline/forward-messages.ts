@@ -6,6 +6,7 @@
  *   request    u8 op | u8 flags | varint timeoutMs | identity, if op has bit 7 set
  *              | (key write or length-prefixed commands)
  *   identity   origin u48 | sequence u48 | varints attempt, layout, ageMs
+ *              | varint followsBy, if op has bit 6 set
  *   key write  key header (message-header.ts) | varint w | varint r | context, if flagged
  *              | update:  length-prefixed update (model/strings/update-codec.ts)
  *              | put:     expiry (7) | length-prefixed value
@@ -66,6 +67,7 @@ const keyFlags = { skipsLease: 1, hasContext: 2, returnsContext: 4, detectsCreat
 const commandFlags = { overwrites: 1, declaresAllKeys: 2, editsString: 4, skipsLease: 8 } as const;
 const policyShift = 4;
 const orderedFlag = 0x80;
+const followsFlag = 0x40;
 const resultFlags = { applied: 1, hasBefore: 2, hasAfter: 4, isCreation: 8 } as const;
 
 export function writeForwardedCommands(writer: ByteWriter, request: ForwardedCommands): void {
@@ -86,21 +88,23 @@ function writeHeader(
   { identity, timeoutMs }: ForwardedRequest,
 ): ByteWriter {
   writer
-    .byte(identity === undefined ? op : op | orderedFlag)
+    .byte(identity === undefined ? op : op | orderedFlag | (identity.followsBy ? followsFlag : 0))
     .byte(flags)
     .varint(timeoutMs);
   if (identity === undefined) return writer;
-  const { origin, sequence, attempt, layout, ageMs } = identity;
-  return writer.u48(origin).u48(sequence).varint(attempt).varint(layout).varint(ageMs);
+  const { origin, sequence, attempt, layout, ageMs, followsBy } = identity;
+  writer.u48(origin).u48(sequence).varint(attempt).varint(layout).varint(ageMs);
+  return followsBy ? writer.varint(followsBy) : writer;
 }
 
-function readIdentity(reader: ByteReader): ForwardedIdentity {
+function readIdentity(reader: ByteReader, follows: boolean): ForwardedIdentity {
   return {
     origin: reader.u48(),
     sequence: reader.u48(),
     attempt: reader.varint(),
     layout: reader.varint(),
     ageMs: reader.varint(),
+    followsBy: follows ? reader.varint() : 0,
   };
 }
 
@@ -130,13 +134,13 @@ export function decodeForwardedRequests(body: Buffer): readonly ForwardedRequest
   const requests: ForwardedRequest[] = [];
   while (!reader.isAtEnd) {
     const first = reader.byte();
-    const op = first & ~orderedFlag;
+    const op = (first & orderedFlag) === 0 ? first : first & ~(orderedFlag | followsFlag);
     const flagsAndPolicy = reader.byte();
     const flags = flagsAndPolicy % (1 << policyShift);
     const policy = quorumPolicyOfCode(flagsAndPolicy >> policyShift);
     if (policy === undefined) throw reader.error('has an unknown quorum policy');
     const timeoutMs = reader.varint();
-    const identity = op === first ? undefined : readIdentity(reader);
+    const identity = op === first ? undefined : readIdentity(reader, (first & followsFlag) !== 0);
     if (op === ops.commands) {
       requests.push({
         commands: reader.bytes(reader.varint()),

@@ -125,10 +125,10 @@ export class ForwardService {
 }
 
 function toLocalTime(
-  { origin, sequence, attempt, layout, ageMs }: ForwardedIdentity,
+  { origin, sequence, attempt, layout, followsBy, ageMs }: ForwardedIdentity,
   messageAtMs: number,
 ): RequestIdentity {
-  return { origin, sequence, attempt, layout, sentAtMs: messageAtMs - ageMs };
+  return { origin, sequence, attempt, layout, followsBy, sentAtMs: messageAtMs - ageMs };
 }
 
 class ResultListener implements Listener<Buffer | UpdateResult> {

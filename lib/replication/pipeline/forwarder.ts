@@ -101,7 +101,7 @@ export class Forwarder {
       write,
       timeoutMs,
       policy: this.#policyOf(request),
-      identity: this.#identityOf(request),
+      identity: this.#identityOf(request, member),
       w: request.w ?? configuredW,
       r,
       skipsLease,
@@ -127,7 +127,7 @@ export class Forwarder {
     request.deadlineMs += transferMs(commands.length);
     const timeoutMs = Math.max(0, Math.floor(request.deadlineMs - nowMs));
     const policy = this.#policyOf(request);
-    const identity = this.#identityOf(request);
+    const identity = this.#identityOf(request, member);
     request.waitsFor = this.#addCommands(
       member,
       { commands, timeoutMs, policy, identity, traits },
@@ -135,7 +135,10 @@ export class Forwarder {
     );
   }
 
-  #identityOf({ identity }: WriteRequest): ForwardedIdentity | undefined {
+  #identityOf(
+    { followsBy, identity }: WriteRequest,
+    member: number,
+  ): ForwardedIdentity | undefined {
     if (identity === undefined) return undefined;
     const { origin, sequence, attempt, layout, sentAtMs } = identity;
     return {
@@ -143,6 +146,7 @@ export class Forwarder {
       sequence,
       attempt,
       layout,
+      followsBy: this.#deps.ring.supports(member, 'version-0.4') ? followsBy : 0,
       ageMs: Math.ceil(this.#deps.system.clock.monotonicMs() - sentAtMs),
     };
   }

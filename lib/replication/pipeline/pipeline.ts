@@ -125,12 +125,14 @@ export class WritePipeline implements RequestListener {
     request.startDeadline(this.#deps, nowMs);
     request.isOrdered =
       request.origin === 'peer' ? request.identity !== undefined : shouldOrder(this.#deps, request);
+    request.followsBy = request.identity?.followsBy ?? 0;
     if (request.isRouted) this.#router.route(request);
     else this.#lock(request);
   }
 
   /** Gets exclusive access to the keys. Requests that wait for the same lock form a batch. */
   #lock(request: WriteRequest): void {
+    if (request.isOrdered) this.#deps.chain.admit(request);
     if (request instanceof ParticipantRequest) request.schedule(request);
     else if (!this.#locker.isUncontended(request) || !this.#executeUnlocked(request))
       this.#locker.lock(request);
@@ -180,7 +182,8 @@ export class WritePipeline implements RequestListener {
 
   /** The reply stage for a failed attempt. The request is routed again if that is safe. */
   replyWithError(request: WriteRequest, error: unknown): void {
-    const { counts } = this.#deps;
+    const { chain, counts } = this.#deps;
+    if (request.isOrdered) chain.fail(request, error);
     const isRouted = request.isRouted && !request.isSingleNode;
     if (isRouted && this.#router.retry(request, error)) return;
     const failure = request.errorToReport(error);

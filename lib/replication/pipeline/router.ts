@@ -54,6 +54,8 @@ export class Router {
   readonly #executeHere: (request: WriteRequest) => void;
   /** For each slot, the highest sequence number of an overwrite that has succeeded. */
   readonly #lastSucceeded = new Float64Array(slotCount);
+  /** For each slot, the sequence number of the last ordered request, while it is in flight. */
+  readonly #lastOrdered = new Float64Array(slotCount);
   #sequence = 0;
 
   constructor(deps: RouterDeps, executeHere: (request: WriteRequest) => void) {
@@ -85,6 +87,8 @@ export class Router {
   end(request: WriteRequest): void {
     if (request.member !== undefined) this.#deps.rerouteQueue.end(request);
     request.member = undefined;
+    const slot = request.slots[0] ?? 0;
+    if (this.#lastOrdered[slot] === request.sequence) this.#lastOrdered[slot] = 0;
   }
 
   /** Starts another attempt after `error`, or returns false if the error is final. */
@@ -208,9 +212,19 @@ export class Router {
     }
     request.member = member;
     request.identity = this.#identify(request, member);
+    request.followsBy = this.#link(request);
     rerouteQueue.begin(request);
     if (member === ring.self) this.#executeHere(request);
     else forwarder.forward(member, request);
+  }
+
+  /** Returns the request's `followsBy`. Only requests on one slot overlap in a pipeline. */
+  #link({ isOrdered, sequence, slots }: WriteRequest): number {
+    const slot = isOrdered && slots.length === 1 ? slots[0] : undefined;
+    if (slot === undefined) return 0;
+    const last = this.#lastOrdered[slot] ?? 0;
+    this.#lastOrdered[slot] = sequence;
+    return last === 0 ? 0 : Math.max(0, sequence - last);
   }
 
   #choose(request: WriteRequest): number | undefined {

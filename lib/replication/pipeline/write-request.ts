@@ -67,7 +67,6 @@ export interface DeadlineDeps {
 /** While its queue advances, a request may wait for this many request timeouts. */
 export const queueTimeouts = 2;
 const noSlots: readonly number[] = [];
-/** Errors that a command returns after it has run. */
 const resultCodes: ReadonlySet<ErrorCode> = new Set([
   'generic',
   'wrong-type',
@@ -108,6 +107,8 @@ export abstract class WriteRequest<T = unknown> implements TimeoutListener {
   resolvesMetadata = true;
   /** The position in this node's arrival order; see `RerouteQueue`. */
   sequence = 0;
+  /** The distance in `sequence` to the ordered request that was in flight on the slot, or 0. */
+  followsBy = 0;
   /** The member to which the current attempt was routed. */
   member: number | undefined;
   /** Created when the first attempt fails. */
@@ -176,6 +177,13 @@ export abstract class WriteRequest<T = unknown> implements TimeoutListener {
     return this.origin === 'client' || this.origin === 'nested';
   }
 
+  /** Identifies the request among those of all nodes. The random origins are far apart. */
+  get chainId(): number {
+    return this.origin === 'peer' && this.identity
+      ? this.identity.origin + this.identity.sequence
+      : this.sequence;
+  }
+
   get doubts(): readonly Doubt[] | undefined {
     return this.retries?.doubts;
   }
@@ -209,11 +217,7 @@ export abstract class WriteRequest<T = unknown> implements TimeoutListener {
   errorToReport(error: unknown): unknown {
     const { retries } = this;
     if (retries?.uncertainty === undefined || retries.isFinal) return error;
-    const isResult =
-      this.isOrdered &&
-      error instanceof RedisError &&
-      (error.isResult || resultCodes.has(error.code));
-    return isResult ? error : retries.uncertainty;
+    return this.isOrdered && isResultError(error) ? error : retries.uncertainty;
   }
 
   enter(listener: RequestListener, isSingleNode: boolean): void {
@@ -295,6 +299,11 @@ export interface RetryState {
   lastError: unknown;
   doubts: readonly Doubt[] | undefined;
   isFinal: boolean;
+}
+
+/** True for an error that a command has returned after it has run. */
+export function isResultError(error: unknown): boolean {
+  return error instanceof RedisError && (error.isResult || resultCodes.has(error.code));
 }
 
 export function distinctSlots(recordKeys: readonly RecordKey[]): readonly number[] {

@@ -9,6 +9,8 @@ export interface RequestId {
 export interface RequestIdentity extends RequestId {
   /** The number of earlier attempts that may have been committed. */
   readonly attempt: number;
+  /** Set on the executing node; see `WriteRequest.followsBy`. */
+  readonly followsBy?: number | undefined;
   /** A lower bound on the time of the first attempt, on this node's monotonic clock. */
   readonly sentAtMs: number;
   /** The oldest active layout at that time. Receipts do not move with their partitions. */
