@@ -61,6 +61,8 @@ const writes: readonly ForwardedKeyWrite[] = [
   remove,
 ];
 
+const identity = { origin: 2 ** 40, sequence: 9, attempt: 1, layout: 3, ageMs: 200 };
+
 function keyRequestOf(write: ForwardedKeyWrite, index: number): ForwardedRequest {
   const header = { recordKey: sampleRecordKey(index), layout: 3, flushTimestamp: 77 };
   return {
@@ -71,6 +73,7 @@ function keyRequestOf(write: ForwardedKeyWrite, index: number): ForwardedRequest
     w: 2,
     r: 3,
     skipsLease: index % 2 === 0,
+    identity: index % 3 === 0 ? undefined : { ...identity, followsBy: (index % 3) - 1 },
   };
 }
 
