@@ -20,7 +20,7 @@ export const recordStateCodes = {
   deleted: 3,
   /**
    * A tombstone or expired value wins over a sibling that is live until `dueAtMs` (0 means
-   * forever).
+   * forever). Also an element of an expired collection (expired-elements.ts).
    */
   shadowed: 4,
   /** A hint that counted toward W, so an acknowledged write depends on it. */

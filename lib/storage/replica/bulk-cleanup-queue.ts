@@ -4,6 +4,7 @@
  * so that the disk does not fill up.
  */
 import { StoreError } from '../../base/errors.ts';
+import { Deferred } from '../../base/maybe-promise.ts';
 import type { BackgroundThrottle } from '../../base/runtime/admission-controller.ts';
 import { copyRecordKey, type RecordKey } from '../records/record-key.ts';
 
@@ -25,6 +26,8 @@ export class BulkCleanupQueue {
   #current: string | undefined;
   #running: Promise<void> | undefined;
   #isStopped = false;
+  /** Resolves after the next step. */
+  #awaited: Deferred<void> | undefined;
 
   constructor(background: BackgroundThrottle, remove: RemoveDeadRows) {
     this.#background = background;
@@ -33,6 +36,16 @@ export class BulkCleanupQueue {
 
   has({ id }: RecordKey): boolean {
     return id === this.#current || this.#waiting.has(id);
+  }
+
+  get isBusy(): boolean {
+    return this.#running !== undefined;
+  }
+
+  /** Resolves after the next step, and lets the one after it run without throttling. */
+  nextStep(): PromiseLike<void> | undefined {
+    if (this.isBusy) this.#awaited ??= new Deferred();
+    return this.#awaited;
   }
 
   /**
@@ -67,11 +80,20 @@ export class BulkCleanupQueue {
     }
     this.#current = undefined;
     this.#running = undefined;
+    this.#endStep();
+  }
+
+  /** Returns true if anyone was waiting for the step. */
+  #endStep(): boolean {
+    const awaited = this.#awaited;
+    this.#awaited = undefined;
+    awaited?.resolve();
+    return awaited !== undefined;
   }
 
   async #shouldContinue(id: string): Promise<boolean> {
     const isBehind = this.#waiting.size > maxThrottledBacklog || this.#waiting.has(id);
-    if (!isBehind) await this.#background.slice();
+    if (!this.#endStep() && !isBehind) await this.#background.slice();
     return !this.#isStopped;
   }
 }

@@ -6,11 +6,12 @@
  *
  * Expiry alone does not cover any elements. They remain until all owners agree to cover them
  * (replication/antientropy/reaper.ts). Otherwise a node that had removed them could recreate the
- * key and resurrect the elements still held by another owner.
+ * key and resurrect the elements still held by another owner. Until then, the cleaner can only stop
+ * them from counting as data (records/expired-elements.ts).
  */
 
 import { StoreError } from '../../base/errors.ts';
-import type { MaybePromise } from '../../base/maybe-promise.ts';
+import { type MaybePromise, noop } from '../../base/maybe-promise.ts';
 import { expiryTimeMs } from '../../base/runtime/expiry-time.ts';
 import { forEachConcurrently } from '../../base/runtime/for-each-concurrently.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
@@ -22,17 +23,27 @@ import {
   type VersionVector,
 } from '../../model/causal/version-vector.ts';
 import { chunkRange, elementRange, isChunkKey, snapshotDotOf } from '../engine/element-keys.ts';
+import { familyRange, parseCleanupIndexKey } from '../engine/keys.ts';
 import type { StorageEntry } from '../engine/storage.ts';
 import type { Store } from '../engine/store.ts';
 import { isChunkReferenced } from '../records/base-snapshots.ts';
+import { statusUnderKey } from '../records/expired-elements.ts';
 import {
   activeSnapshotsInRow,
+  isSameGeneration,
   storedCollectionKind,
   supersedesElement,
 } from '../records/meta-row.ts';
-import { parseRecordKey, type RecordKey } from '../records/record-key.ts';
-import { isDeadRow, versionVectorIn } from '../records/stored-record.ts';
+import {
+  childRecordKey,
+  copyRecordKey,
+  parentRecordKey,
+  parseRecordKey,
+  type RecordKey,
+} from '../records/record-key.ts';
+import { isDeadRow, readRecordStatus, versionVectorIn } from '../records/stored-record.ts';
 import { BulkCleanupQueue } from './bulk-cleanup-queue.ts';
+import { forEachKeyPage } from './cleanup-index-reader.ts';
 import { largeCollectionSize } from './collections/collection-discovery.ts';
 import type { Replica } from './replica.ts';
 import { type RowPage, readRowPages } from './rows/row-pages.ts';
@@ -44,12 +55,17 @@ const pageRows = 250;
 const groupRows = 750;
 /** Assumed row count, for concurrency limiting, of a key whose element names are not cached. */
 const unlistedRows = 50;
+/** Bounds the size of a group if its keys turn out to be larger than the earlier ones. */
+const minAssumedRows = 10;
 
 /**
  * Interval between sweeps for orphaned chunks, and their minimum age. Writing a snapshot takes only
  * seconds.
  */
 const orphanSweepMs = 3_600_000;
+
+/** If more collections expire before they are discounted, the cleanup index is read instead. */
+const maxExpiredKeys = 10_000;
 
 /**
  * Result of a cleanup: no rows remain (`empty`), some were kept (`others`), or not all were
@@ -70,6 +86,15 @@ export class DeadElementCleaner {
   readonly #gate = new WeightedSemaphore(groupRows);
   /** Keys that still had elements after a bulk cleanup. */
   readonly #withSurvivors: RecordKey[] = [];
+  /** Expired collections whose elements may still count as data. Undefined if any of them may. */
+  #expired: RecordKey[] | undefined;
+  /** By key ID, the latest read of a first page, until it ends or an element is written. */
+  readonly #undisturbedScans = new Map<string, object>();
+  /** A moving average of the rows on the first page of a scan. */
+  #typicalRows = pageRows;
+  #hasNewlyDeleted = false;
+  #isWorkingOnBacklog = false;
+  #lastPass: Promise<unknown> = Promise.resolve();
   /** Number of element rows removed since startup. */
   removed = 0;
   #lastOrphanSweepMs = 0;
@@ -83,6 +108,34 @@ export class DeadElementCleaner {
       if ((await this.#removeWhile(meta, shouldContinue)) === 'others')
         this.#withSurvivors.push(meta);
     });
+    replica.onWrite((recordKey, previous, row) => {
+      if (!recordKey.isElement && row !== undefined) this.#onKeyWritten(recordKey, previous, row);
+      if (recordKey.isElement && this.#undisturbedScans.size > 0)
+        this.#undisturbedScans.delete(parentRecordKey(recordKey).id);
+    });
+  }
+
+  #onKeyWritten(meta: RecordKey, previous: Buffer | undefined, row: Buffer): void {
+    const isExpired = storedCollectionKind(row) !== 0 && readRecordStatus(row).state === 'expired';
+    if (previous !== undefined && storedCollectionKind(previous) !== 0) {
+      const wasExpired = readRecordStatus(previous).state === 'expired';
+      if (wasExpired && isExpired) return;
+      if (wasExpired) this.#replica.elements.markCleared(meta);
+      this.#hasNewlyDeleted ||= !isSameGeneration(previous, row);
+    }
+    if (isExpired && (this.#expired?.push(copyRecordKey(meta)) ?? 0) > maxExpiredKeys)
+      this.#expired = undefined;
+  }
+
+  /** True if elements of deleted or expired collections may still count as data. */
+  get hasBacklog(): boolean {
+    const isWorking = this.#isWorkingOnBacklog || this.#bulkCleanups.isBusy;
+    return isWorking || this.#hasNewlyDeleted || this.#expired?.length !== 0;
+  }
+
+  /** Returns a promise for the next step if a large collection is being cleaned up. */
+  hurryBulkCleanup(): PromiseLike<void> | undefined {
+    return this.#bulkCleanups.nextStep();
   }
 
   /** Stops the bulk cleanups. */
@@ -95,7 +148,46 @@ export class DeadElementCleaner {
    * for each deleted or string key that still has live elements, and for each collection that has
    * none.
    */
-  async removeAll(
+  removeAll(isStopped: () => boolean, onInconsistent: (meta: RecordKey) => void): Promise<void> {
+    return this.#inTurn(() => this.#removeQueued(isStopped, onInconsistent));
+  }
+
+  /** Stops counting the elements of expired collections as data. A single node removes them. */
+  discountExpired(isStopped: () => boolean): Promise<void> {
+    const discount = (metas: readonly RecordKey[]): Promise<void> =>
+      this.#inGroups(metas, isStopped, (meta) => this.#removeFirstPages(meta).then(noop));
+    return this.#inTurn(async () => {
+      const queued = this.#expired;
+      this.#isWorkingOnBacklog = queued?.length !== 0;
+      this.#expired = [];
+      try {
+        if (queued !== undefined) return await discount(queued);
+        await this.#store.readable();
+        await forEachKeyPage(this.#store, familyRange('expired'), async (keys) => {
+          await discount(keys.map((key) => parseRecordKey(parseCleanupIndexKey(key).dataKey)));
+          return !isStopped();
+        });
+      } catch (error) {
+        this.#expired = undefined;
+        throw error;
+      }
+    });
+  }
+
+  /** Runs one pass at a time, so that the end of a pass implies the end of all earlier ones. */
+  #inTurn(pass: () => Promise<void>): Promise<void> {
+    const done = this.#lastPass.then(async () => {
+      try {
+        await pass();
+      } finally {
+        this.#isWorkingOnBacklog = false;
+      }
+    });
+    this.#lastPass = done.catch(noop);
+    return done;
+  }
+
+  async #removeQueued(
     isStopped: () => boolean,
     onInconsistent: (meta: RecordKey) => void,
   ): Promise<void> {
@@ -112,6 +204,8 @@ export class DeadElementCleaner {
       if (!(await rows.read(meta, holdsElements, 'read-ignoring-corrupt')))
         elements.markCleared(meta);
     });
+    this.#isWorkingOnBacklog = this.#hasNewlyDeleted;
+    this.#hasNewlyDeleted = false;
     await this.#inGroups(elements.takeCleared(), isStopped, async (meta) => {
       if ((await this.#removeFirstPages(meta)) === 'others') await report(meta);
     });
@@ -148,7 +242,7 @@ export class DeadElementCleaner {
     let rows = 0;
     for (const [at, meta] of metas.entries()) {
       group.push(meta);
-      rows += 1 + (elementNames.countOf(meta) ?? pageRows);
+      rows += 1 + (elementNames.countOf(meta) ?? Math.max(this.#typicalRows, minAssumedRows));
       if (rows < groupRows && at < metas.length - 1) continue;
       if (isStopped()) return;
       await forEachConcurrently(group.splice(0), groupRows, remove);
@@ -174,7 +268,7 @@ export class DeadElementCleaner {
     const range = { ...chunkRange(meta.storageKey), keysOnly: true };
     for await (const { rows } of readRowPages(this.#store, range, pageRows)) {
       const recordKeys = rows.map(({ key }) => parseRecordKey(key));
-      const { done } = await this.#replica.maintenance.removeRows([meta, ...recordKeys], (find) => {
+      const { done } = await this.#replica.maintenance.removeElements(meta, recordKeys, (find) => {
         const row = find(meta);
         const snapshots = row === undefined ? emptyVersionVector : activeSnapshotsInRow(row);
         const unreferenced = recordKeys.filter(
@@ -242,7 +336,7 @@ export class DeadElementCleaner {
   async #removeStored(meta: RecordKey, shouldContinue: ShouldContinue): Promise<Outcome> {
     let outcome: Outcome = 'empty';
     for await (const { rows, isLast } of this.#pagesOf(meta)) {
-      const recordKeys = this.#possiblyDead(meta, rows).map(({ key }) => parseRecordKey(key));
+      const recordKeys = this.#possiblyDead(meta, rows).map(({ key }) => childRecordKey(meta, key));
       const gone = recordKeys.length === 0 ? 0 : await this.#remove(meta, recordKeys);
       if (gone < rows.length) outcome = 'others';
       if (!isLast && !(await shouldContinue())) return 'unfinished';
@@ -250,13 +344,29 @@ export class DeadElementCleaner {
     return outcome;
   }
 
-  /** Yields a key's element rows from storage, and caches their names if they fit. */
+  /**
+   * Yields a key's element rows from storage, and caches their names if they fit. The rows of a small
+   * collection are cached too, because removing them would otherwise read each one again.
+   */
   async *#pagesOf(meta: RecordKey): AsyncGenerator<RowPage, void, void> {
-    const cacheNames = this.#replica.rows.elementNames.startScan(meta);
-    await this.#store.readable();
-    for await (const page of readRowPages(this.#store, elementRange(meta.storageKey), pageRows)) {
-      cacheNames(page.rows, page.isLast);
-      yield page;
+    const { rows } = this.#replica;
+    const cacheNames = rows.elementNames.startScan(meta);
+    const scans = this.#undisturbedScans;
+    scans.set(meta.id, cacheNames);
+    try {
+      await this.#store.readable();
+      for await (const page of readRowPages(this.#store, elementRange(meta.storageKey), pageRows)) {
+        cacheNames(page.rows, page.isLast);
+        if (scans.get(meta.id) === cacheNames) {
+          scans.delete(meta.id);
+          this.#typicalRows += (page.rows.length - this.#typicalRows) / 16;
+          for (const { key, value } of page.isLast ? page.rows : [])
+            if (this.#store.verify(key, value)) rows.cacheStored(childRecordKey(meta, key), value);
+        }
+        yield page;
+      }
+    } finally {
+      if (scans.get(meta.id) === cacheNames) scans.delete(meta.id);
     }
   }
 
@@ -268,7 +378,9 @@ export class DeadElementCleaner {
     const flushTimestamp = this.#replica.flushed.of(meta.db);
     return page.filter(
       ({ key, value }) =>
-        !this.#store.verify(key, value) || supersedesElement(row, value, flushTimestamp),
+        !this.#store.verify(key, value) ||
+        supersedesElement(row, value, flushTimestamp) ||
+        statusUnderKey(row, value) !== undefined,
     );
   }
 
@@ -278,6 +390,22 @@ export class DeadElementCleaner {
    */
   elementVersionVector(meta: RecordKey): Promise<VersionVector> {
     return this.#withLimit(meta, () => this.#readSeen(meta));
+  }
+
+  /**
+   * Returns the size of a key's element rows, or infinity if they exceed a page. It caches their names,
+   * so that removing them needs no second scan.
+   */
+  async sizeOf(meta: RecordKey): Promise<number> {
+    const sum = (rows: readonly StorageEntry[]): number =>
+      rows.reduce((bytes, { key, value }) => bytes + key.length + value.length, 0);
+    const cached = this.#replica.rows.peekElements(meta);
+    if (cached !== undefined) return sum(cached);
+    for await (const { rows, isLast } of this.#pagesOf(meta)) {
+      if (isLast) return sum(rows);
+      break;
+    }
+    return Number.POSITIVE_INFINITY;
   }
 
   async #readSeen(meta: RecordKey): Promise<VersionVector> {
@@ -298,8 +426,9 @@ export class DeadElementCleaner {
   async #remove(meta: RecordKey, recordKeys: readonly RecordKey[]): Promise<number> {
     const nowMs = expiryTimeMs(this.#system.clock);
     try {
-      const { gone, done } = await this.#replica.maintenance.removeRows(
-        [meta, ...recordKeys],
+      const { gone, done } = await this.#replica.maintenance.removeElements(
+        meta,
+        recordKeys,
         (find) => {
           for (const recordKey of recordKeys)
             if (find(recordKey) === undefined) this.#unlist(recordKey);

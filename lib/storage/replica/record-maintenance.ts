@@ -11,6 +11,7 @@ import { peekSingleValueExpiry } from '../../model/causal/overwrite.ts';
 import { pruneDots, removeSiblings } from '../../model/causal/record.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 import { isExpired, isFullyFlushed } from '../../model/causal/visibility.ts';
+import { statusUnderKey } from '../records/expired-elements.ts';
 import type { FlushTimestamps } from '../records/flush-timestamps.ts';
 import type { RecordKey } from '../records/record-key.ts';
 import { computeRecordStatus, type RecordStatus } from '../records/record-state.ts';
@@ -177,21 +178,31 @@ export class RecordMaintenance {
     });
   }
 
-  /** Atomically deletes the rows selected by `choose`, in the same tick as the selection. */
-  removeRows(
-    recordKeys: readonly RecordKey[],
+  /**
+   * Atomically deletes the element rows selected by `choose`, in the same tick as the selection. The
+   * others get the status that matches their key's row.
+   */
+  removeElements(
+    meta: RecordKey,
+    elements: readonly RecordKey[],
     choose: (find: (recordKey: RecordKey) => Buffer | undefined) => readonly RecordKey[],
   ): MaybePromise<{ readonly gone: number; readonly done: MaybePromise<void> }> {
-    return this.#rows.withKeys(recordKeys, (find) => {
+    return this.#rows.withKeys([meta, ...elements], (find) => {
       const rowOf = (recordKey: RecordKey): Buffer | undefined =>
         nonEmpty(find(recordKey) ?? emptyBytes);
-      const chosen = choose(rowOf);
+      const chosen = new Set(choose(rowOf));
+      const metaRow = rowOf(meta);
       const batch = new RowBatch();
-      for (const recordKey of chosen) {
-        const row = rowOf(recordKey);
-        if (row !== undefined) this.#writer.write(batch, recordKey, row, undefined);
+      for (const element of elements) {
+        const row = rowOf(element);
+        if (row === undefined) continue;
+        if (chosen.has(element)) this.#writer.write(batch, element, row, undefined);
+        else {
+          const status = metaRow && statusUnderKey(metaRow, row);
+          if (status !== undefined) this.#writer.restate(batch, element, row, status);
+        }
       }
-      return { gone: chosen.length, done: this.#rows.writeAll(batch) };
+      return { gone: chosen.size, done: this.#rows.writeAll(batch) };
     });
   }
 

@@ -27,9 +27,11 @@ import { storedCollectionKind } from '../records/meta-row.ts';
 import type { RecordKey } from '../records/record-key.ts';
 import type { RecordStatus } from '../records/record-state.ts';
 import {
+  encodedRecordInRow,
   encodeRecordRow,
   maxTimestampInRow,
   readRecordStatus,
+  rowFromEncodedRecord,
   type StoredRecord,
 } from '../records/stored-record.ts';
 import type { ElementTracker } from './collections/element-tracker.ts';
@@ -49,7 +51,19 @@ export interface RecordWriterOptions {
   flushed(): FlushTimestamps;
 }
 
+/**
+ * Called in the tick in which `row` replaces `previous`, before the commit. `addedBytes` is the change
+ * to `liveBytesCounter`.
+ */
+export type WriteListener = (
+  recordKey: RecordKey,
+  previous: Buffer | undefined,
+  row: Buffer | undefined,
+  addedBytes: number,
+) => void;
+
 export class RecordWriter {
+  readonly listeners: WriteListener[] = [];
   readonly purgedKeys = new PurgedKeyTimestamps();
   /** Called with the time of each new entry in the index of hash fields. */
   onFieldExpiry: (atMs: number) => void = noop;
@@ -115,6 +129,25 @@ export class RecordWriter {
     row: Buffer | undefined,
     next: RecordStatus | undefined,
   ): T {
+    this.#elements.observe(recordKey, previous, row);
+    return this.#submit(sink, recordKey, previous, row, next);
+  }
+
+  /** Changes only the status of an element's row, which does not concern its collection. */
+  restate<T>(sink: RowSink<T>, element: RecordKey, previous: Buffer, status: RecordStatus): T {
+    const { crc32 } = this.#options.system.hashes;
+    const record = encodedRecordInRow(previous);
+    const row = rowFromEncodedRecord(element.storageKey, record, status, previous, crc32);
+    return this.#submit(sink, element, previous, row, status);
+  }
+
+  #submit<T>(
+    sink: RowSink<T>,
+    recordKey: RecordKey,
+    previous: Buffer | undefined,
+    row: Buffer | undefined,
+    next: RecordStatus | undefined,
+  ): T {
     const { storageKey } = recordKey;
     const changes: StoreChange[] = [{ key: storageKey, row, previous }];
     addCleanupIndexChanges(changes, storageKey, previous && readRecordStatus(previous), next);
@@ -133,7 +166,7 @@ export class RecordWriter {
       this.purgedKeys.record(recordKey, maxTimestampInRow(previous));
     }
     if (row !== undefined) this.#options.pruneCandidates.consider(recordKey, row);
-    this.#elements.observe(recordKey, previous, row);
+    for (const listener of this.listeners) listener(recordKey, previous, row, bytes);
     const isNew = previous === undefined;
     this.#options.observer?.computeDelta(
       this.#hashDelta,

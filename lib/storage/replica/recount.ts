@@ -20,8 +20,9 @@ import {
   liveBytesCounter,
   liveBytesOf,
 } from '../records/counters.ts';
+import { statusUnderKey } from '../records/expired-elements.ts';
 import { FlushTimestamps, flushMetaName } from '../records/flush-timestamps.ts';
-import { parseRecordKey } from '../records/record-key.ts';
+import { parentRecordKey, parseRecordKey } from '../records/record-key.ts';
 import type { CollectionDiscovery } from './collections/collection-discovery.ts';
 import type { KeyBloomFilter } from './rows/key-filter.ts';
 import type { RecordObserver } from './rows/record-observer.ts';
@@ -50,6 +51,7 @@ export async function startRecount(
   await isReady;
   const flushTimestamps = await readFlushTimestamps(snapshot, store);
   const view = newWinnerView();
+  let lastKeyRow: Buffer | undefined;
   const visit: RecountVisitor['visit'] = (key, row, count, isIntact) => {
     const isHint = key[0] === keyFamilies.hint;
     if (!isIntact) {
@@ -66,6 +68,10 @@ export async function startRecount(
       const state = recordKey.isElement ? countedElementState(counted) : counted;
       for (const index of countersForState(recordKey.db, state)) count(index, 1);
       count(liveBytesCounter(recordKey.db), liveBytesOf(key, row, counted));
+      // A crash may have followed the revival of an expired collection (records/expired-elements.ts).
+      if (!recordKey.isElement) lastKeyRow = row;
+      else if (counted === 'shadowed' && lastKeyRow && statusUnderKey(lastKeyRow, row))
+        discovery.onLeftover(parentRecordKey(recordKey));
       observer.found(recordKey, key, row, flushTimestamps.of(recordKey.db));
       if (recordKey.db === clusterDatabase) slotCounts?.found(recordKey.slot, state);
     }

@@ -38,7 +38,7 @@ import { PrunedActors } from './pruned-actors.ts';
 import type { PurgedKeyTimestamps } from './purged-key-timestamps.ts';
 import { RecordMaintenance } from './record-maintenance.ts';
 import { RecordStaging } from './record-staging.ts';
-import { RecordWriter } from './record-writer.ts';
+import { RecordWriter, type WriteListener } from './record-writer.ts';
 import type { PendingWrite } from './rows/overlay.ts';
 import type { RecordObserver } from './rows/record-observer.ts';
 import {
@@ -421,6 +421,10 @@ export class Replica {
     this.rows.clearCache();
     this.elements.collections.invalidateAll();
     this.#flushes.reload();
+  }
+
+  onWrite(listener: WriteListener): void {
+    this.#writer.listeners.push(listener);
   }
 
   /** See `RecordWriter.onFieldExpiry`. */

@@ -1,5 +1,5 @@
 /**
- * Iterates over stored records in key order for SCAN and RANDOMKEY. A cursor is the first position
+ * Iterates over stored records in key order for SCAN, RANDOMKEY and eviction. A cursor is the first position
  * (slot * 2^32 + hash32) not yet returned, so the server keeps no state between pages. A page never
  * splits a `scanCursorStep`, so a key that exists throughout the scan is never skipped, and is not
  * repeated if the data is unchanged.
@@ -92,16 +92,25 @@ export class KeyScanner {
    * skipped, because no other replica is consulted and the remaining keys must still be listed.
    */
   async page(db: number, from: number, count: number): Promise<ScanPage> {
-    const { next, found } = await this.#collect(
+    const { next, found } = await this.select(db, from, count, (key, row) =>
+      this.#replica.valueReader.isVisible(db, row) ? parseDataKey(key).key : undefined,
+    );
+    return { next, keys: found };
+  }
+
+  /** Like `page`, but returns what `select` makes of each key's storage key and row, live or not. */
+  select<T>(
+    db: number,
+    from: number,
+    count: number,
+    select: (key: Buffer, row: Buffer) => T | undefined,
+  ): Promise<{ next: number | undefined; found: readonly T[] }> {
+    return this.#collect(
       db,
       { from, to: scanPositionEnd },
       count,
-      (key, row) => {
-        const parsed = unlessCorrupt(() => this.#parseKey(db, key, row));
-        return parsed && this.#replica.valueReader.isVisible(db, row) ? parsed.key : undefined;
-      },
+      (key, row) => unlessCorrupt(() => this.#parseKey(db, key, row)) && select(key, row),
     );
-    return { next, keys: found };
   }
 
   /**

@@ -138,11 +138,26 @@ export class Sweeper {
     await this.#processDue('expires', nowMs);
   }
 
-  async #clean(): Promise<void> {
-    await this.deadElements.removeAll(
+  /**
+   * Stops counting the elements of the collections that are dead by now as data. Large ones are only
+   * queued for bulk cleanup.
+   */
+  releaseDeadElements(isStopped: () => boolean): Promise<void> {
+    return this.#ignoreStoreErrors(async () => {
+      await this.#removeDeadElements();
+      await this.deadElements.discountExpired(isStopped);
+    });
+  }
+
+  #removeDeadElements(): Promise<void> {
+    return this.deadElements.removeAll(
       () => this.#stopped,
       (meta) => this.onInconsistent(meta),
     );
+  }
+
+  async #clean(): Promise<void> {
+    await this.#removeDeadElements();
     await this.#purgeDead();
     await this.#revive();
     const needsRebuild = this.#reclaiming === undefined && this.#replica.rows.filterNeedsRebuild;

@@ -8,10 +8,13 @@
  * A list contains every element row of its key, live or dead, committed or not. A name is added
  * before its first row is submitted and removed once the row's deletion commits. Nothing is known
  * about a key without a list.
+ *
+ * A key whose last row has gone is remembered apart from the lists and for longer, because a ring
+ * checks it again when it purges the tombstone, minutes later.
  */
-import { fromMapKey, mapKey, readLatin1 } from '../../../base/bytes.ts';
+import { allocPooled, copyInto, readLatin1, writeLatin1 } from '../../../base/bytes.ts';
 import type { StorageEntry } from '../../engine/storage.ts';
-import { parentRecordKey, parseRecordKey, type RecordKey } from '../../records/record-key.ts';
+import { childRecordKey, parentRecordKey, type RecordKey } from '../../records/record-key.ts';
 
 /** Maximum number of names cached for a collection that has not been scanned. */
 export const maxCachedElementNames = 128;
@@ -23,6 +26,8 @@ const maxScannedRows = 20_000;
 /** Approximate memory overhead per list and per name. */
 const listBytes = 200;
 const nameBytes = 48;
+
+const noNames: ReadonlySet<string> = new Set();
 
 interface List {
   /** The element suffixes (kind byte and name) of the storage keys. */
@@ -45,6 +50,10 @@ export class ElementNameCache {
   #young = new Map<string, List>();
   #old = new Map<string, List>();
   #youngBytes = 0;
+  /** Two generations of the IDs of keys without elements, with the same budget. */
+  #youngEmpty = new Set<string>();
+  #oldEmpty = new Set<string>();
+  #youngEmptyBytes = 0;
 
   constructor(maxBytes: number) {
     this.#maxBytes = maxBytes;
@@ -96,12 +105,15 @@ export class ElementNameCache {
       }
       for (const { key, value } of found) this.#add(meta, key, value.length);
       list.isComplete ||= isLast;
+      this.#noteIfEmpty(meta.id, list);
     };
   }
 
   /** Adds an element's name. Call before its first row is submitted to storage. */
   add(element: RecordKey, rowBytes: number): void {
-    this.#add(parentRecordKey(element), element.storageKey, rowBytes);
+    const meta = parentRecordKey(element);
+    if (this.#forgetEmpty(meta.id) && this.#touch(meta.id) === undefined) this.startEmpty(meta);
+    this.#add(meta, element.storageKey, rowBytes);
   }
 
   /** Removes an element's name. Call once its row is deleted and no write to it is pending. */
@@ -111,17 +123,38 @@ export class ElementNameCache {
     if (list === undefined) return;
     const name = nameIn(element.storageKey, meta);
     if (list.names.delete(name)) this.#addBytes(list, -nameBytes - name.length);
+    this.#noteIfEmpty(meta.id, list);
+  }
+
+  #noteIfEmpty(id: string, list: List): void {
+    if (list.names.size > 0 || !list.isComplete || this.#touch(id) !== list) return;
+    this.#youngEmpty.add(id);
+    this.#youngEmptyBytes += nameBytes + id.length;
+    if (this.#youngEmptyBytes <= this.#maxBytes / 2) return;
+    this.#oldEmpty = this.#youngEmpty;
+    this.#youngEmpty = new Set();
+    this.#youngEmptyBytes = 0;
+  }
+
+  /** Returns true if the key was known to have no elements. */
+  #forgetEmpty(id: string): boolean {
+    const wasYoung = this.#youngEmpty.delete(id);
+    return this.#oldEmpty.delete(id) || wasYoung;
   }
 
   clear(): void {
     this.#young.clear();
     this.#old.clear();
     this.#youngBytes = 0;
+    this.#youngEmpty.clear();
+    this.#oldEmpty.clear();
+    this.#youngEmptyBytes = 0;
   }
 
   #completeNames(id: string): ReadonlySet<string> | undefined {
     const list = this.#young.get(id) ?? this.#old.get(id);
-    return list?.isComplete === true ? list.names : undefined;
+    if (list?.isComplete === true) return list.names;
+    return this.#youngEmpty.has(id) || this.#oldEmpty.has(id) ? noNames : undefined;
   }
 
   #create(id: string): List {
@@ -179,9 +212,14 @@ function nameIn(storageKey: Buffer, meta: RecordKey): string {
   return readLatin1(storageKey, meta.storageKey.length, storageKey.length);
 }
 
-function toRecordKeys({ storageKey }: RecordKey, names: readonly string[]): readonly RecordKey[] {
-  const meta = mapKey(storageKey);
-  return names.map((name) => parseRecordKey(fromMapKey(meta + name)));
+function toRecordKeys(meta: RecordKey, names: readonly string[]): readonly RecordKey[] {
+  const prefix = meta.storageKey;
+  return names.map((name) => {
+    const key = allocPooled(prefix.length + name.length);
+    copyInto(key, 0, prefix);
+    writeLatin1(key, prefix.length, name);
+    return childRecordKey(meta, key);
+  });
 }
 
 function* toPages(

@@ -398,6 +398,11 @@ export class RowStore implements RowSink<PendingWrite> {
     this.#cache.put(recordKey.memoryHash, recordKey.storageKey, row);
   }
 
+  /** Caches a row that was read from storage. It must be intact and still the latest one. */
+  cacheStored({ memoryHash, storageKey }: RecordKey, row: Buffer): void {
+    this.#cache.put(memoryHash, storageKey, row);
+  }
+
   /** Drops all uncommitted rows after a failed commit. */
   rollBack(): void {
     this.elementNames.clear();

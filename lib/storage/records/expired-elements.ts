@@ -1,0 +1,21 @@
+/**
+ * The elements of an expired collection stay on disk until all owners agree to cover them, which they
+ * cannot do while a member is down. To keep them out of `liveBytesCounter` meanwhile, a replica gives
+ * their rows the state `shadowed`. The records do not change, so the elements are visible again if a
+ * later expiry time arrives.
+ */
+import { isLiveState } from './counters.ts';
+import { computeRecordStatus, type RecordStatus } from './record-state.ts';
+import { readRecord, readRecordStatus } from './stored-record.ts';
+
+const shadowed: RecordStatus = { state: 'shadowed', dueAtMs: 0 };
+
+/** Returns the status that an element's row must get to match its key's row, unless it has it. */
+export function statusUnderKey(meta: Buffer, element: Buffer): RecordStatus | undefined {
+  const { state } = readRecordStatus(element);
+  if (readRecordStatus(meta).state === 'expired') return isLiveState(state) ? shadowed : undefined;
+  if (state !== 'shadowed') return undefined;
+  // An element has no expiry time of its own, so the clock does not matter.
+  const status = computeRecordStatus(readRecord(element), 0);
+  return isLiveState(status.state) ? status : undefined;
+}
