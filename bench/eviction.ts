@@ -1,20 +1,34 @@
 /**
- * Measures eviction on one node and on three: how well a node keeps to `maxmemory` while ten times
- * that much is written, and the hit rate of a Zipf workload beside Redis with as many keys.
+ * Measures eviction on one node and on three:
  *
- *   npm run bench:eviction -- [--megabytes n] [--requests n]
+ *   size   how well a node keeps to `maxmemory` while ten times that much is written
+ *   hits   the hit rate of a Zipf workload, beside Redis with as many keys
+ *   cpu    the servers' CPU time per new hash or set, at the limit and below it
+ *
+ *   npm run bench:eviction -- [--parts size,hits,cpu] [--nodes 1,3] [--megabytes n] [--requests n]
+ *                             [--types hash,set] [--elements 5,40,200] [--pipelines 1,50]
+ *                             [--caches 2,40]   the sizes of the caches for `cpu`, in MB
+ *                             [--cache-bytes 256mb]
  */
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { SeededRandom } from '../spec/sim/seeded-random.ts';
-import { type RingNode, RingProcess } from '../spec/support/ring-process.ts';
+import { type RingNode, RingProcess, until } from '../spec/support/ring-process.ts';
 import { parseOptions } from '../spec/support/script-options.ts';
 import { RealRedis } from '../spec/support/server-process.ts';
 import { zipfianRanks } from './key-distributions.ts';
+import { cpuMicros, waitUntilIdle } from './processes.ts';
 import { formatMarkdownTable, type Row } from './table.ts';
 
 const { values } = parseOptions(import.meta.url, {
+  parts: { type: 'string', default: 'size,hits,cpu' },
+  nodes: { type: 'string', default: '1,3' },
+  types: { type: 'string', default: 'hash,set' },
+  elements: { type: 'string', default: '5,40,200' },
+  pipelines: { type: 'string', default: '1,50' },
+  caches: { type: 'string', default: '2,40' },
+  'cache-bytes': { type: 'string', default: '256mb' },
   megabytes: { type: 'string', default: '20' },
   requests: { type: 'string', default: '100000' },
 });
@@ -23,6 +37,11 @@ const value = Buffer.alloc(1000, 'x');
 const batchSize = 100;
 const zipfKeys = 50_000;
 const zipfLimitBytes = 5 * 2 ** 20;
+/** Each measurement of CPU time writes about this many rows, in at most this many round trips. */
+const measuredRows = 100_000;
+const maxRoundTrips = 2000;
+
+const numbers = (list: string): readonly number[] => list.split(',').map(Number);
 
 async function infoField(client: Redis, field: string): Promise<number> {
   return Number(new RegExp(`^${field}:(\\d+)`, 'm').exec(await client.info('memory'))?.[1]);
@@ -103,6 +122,7 @@ async function withRing<T>(
   use: (ring: RingProcess) => Promise<T>,
 ): Promise<T> {
   const directives = ['--maxmemory', `${maxmemory}`, '--maxmemory-policy', policy];
+  directives.push('--cache-bytes', values['cache-bytes']);
   const ring = await RingProcess.start({ nodes, directives });
   try {
     return await use(ring);
@@ -111,24 +131,105 @@ async function withRing<T>(
   }
 }
 
-const sizes: Row[] = [['Nodes', 'Peak data / limit', 'Disk at each fifth (MB)', 'Writes/s']];
-const rates: Row[] = [['Nodes', 'Policy', 'Keys', 'Hit rate (%)', 'Keys in Redis', 'Redis (%)']];
-for (const nodes of [1, 3]) {
-  sizes.push([`${nodes}`, ...(await withRing(nodes, limitBytes, 'allkeys-lru', overfill))]);
+interface CollectionCache {
+  readonly type: string;
+  readonly elements: number;
+  readonly megabytes: number;
+  /** The number of commands in flight. */
+  readonly pipeline: number;
+}
+
+/** Returns the microseconds of CPU time per new collection below the limit, and at the limit. */
+async function cpuPerWrite(
+  { nodes }: RingProcess,
+  { type, elements, megabytes, pipeline }: CollectionCache,
+): Promise<readonly [number, number]> {
+  const { client } = nodes[0] as RingNode;
+  const pids = nodes.map(({ pid }) => pid);
+  const names = Array.from({ length: elements }, (_, at) => `element${at}`);
+  const contents = type === 'hash' ? names.flatMap((name) => [name, 'x'.repeat(16)]) : names;
+  let written = 0;
+  const write = async (count: number, depth: number): Promise<void> => {
+    for (const end = written + count; written < end; written += depth) {
+      const keys = Array.from({ length: depth }, (_, at) => `session:${written + at}`);
+      const commands = keys.map((key) => [type === 'hash' ? 'hset' : 'sadd', key, ...contents]);
+      for (const [error] of (await client.pipeline(commands).exec()) ?? [])
+        if (error !== null) throw error;
+    }
+  };
+  const count = Math.min(Math.ceil(measuredRows / elements / pipeline), maxRoundTrips) * pipeline;
+  const measure = async (): Promise<number> => {
+    await write(count, pipeline);
+    await waitUntilIdle(pids);
+    const before = cpuMicros(pids);
+    await write(count, pipeline);
+    await waitUntilIdle(pids);
+    return (cpuMicros(pids) - before) / count;
+  };
+  const size = async (): Promise<number> =>
+    Math.max(
+      ...(await Promise.all(nodes.map((node) => infoField(node.client, 'used_memory_dataset')))),
+    );
+  const limit = megabytes * 2 ** 20;
+  const below = await measure();
+  while ((await size()) < limit) await write(batchSize, batchSize);
+  await Promise.all(nodes.map((node) => node.client.config('SET', 'maxmemory', limit)));
+  await until('the cache is within its limit', async () => (await size()) <= limit, 600_000);
+  return [below, await measure()];
+}
+
+async function measureSize(nodes: number): Promise<readonly Row[]> {
+  return [[`${nodes}`, ...(await withRing(nodes, limitBytes, 'allkeys-lru', overfill))]];
+}
+
+async function measureHits(nodes: number): Promise<readonly Row[]> {
+  const rows: Row[] = [];
   for (const policy of ['allkeys-lru', 'allkeys-lfu']) {
     const [rate = 0, keys = 0] = await withRing(nodes, zipfLimitBytes, policy, async (ring) => [
       await hitRate(ring.nodes.map(({ client }) => client)),
       await ring.node(0).client.dbsize(),
     ]);
     const [redisRate = 0, redisKeys] = await redisHitRate(policy, keys);
-    rates.push([
-      `${nodes}`,
-      policy,
-      `${keys}`,
-      rate.toFixed(1),
-      `${redisKeys}`,
-      redisRate.toFixed(1),
-    ]);
+    rows.push([nodes, policy, keys, rate.toFixed(1), redisKeys, redisRate.toFixed(1)].map(String));
   }
+  return rows;
 }
-console.log([sizes, rates].map(formatMarkdownTable).join('\n'));
+
+async function measureCpu(nodes: number): Promise<readonly Row[]> {
+  const rows: Row[] = [];
+  for (const type of values.types.split(','))
+    for (const elements of numbers(values.elements))
+      for (const megabytes of numbers(values.caches))
+        for (const pipeline of numbers(values.pipelines)) {
+          const [below, at] = await withRing(nodes, 2 ** 40, 'allkeys-lru', (ring) =>
+            cpuPerWrite(ring, { type, elements, megabytes, pipeline }),
+          );
+          const costs = [below.toFixed(0), at.toFixed(0), (at / below).toFixed(2)];
+          rows.push([nodes, type, elements, megabytes, pipeline, ...costs].map(String));
+        }
+  return rows;
+}
+
+const parts = [
+  {
+    name: 'size',
+    measure: measureSize,
+    header: ['Nodes', 'Peak data / limit', 'Disk at each fifth (MB)', 'Writes/s'],
+  },
+  {
+    name: 'hits',
+    measure: measureHits,
+    header: ['Nodes', 'Policy', 'Keys', 'Hit rate (%)', 'Keys in Redis', 'Redis (%)'],
+  },
+  {
+    name: 'cpu',
+    measure: measureCpu,
+    header: ['Nodes', 'Type', 'Elements', 'MB', 'Pipeline', 'Below (µs)', 'At limit (µs)', 'Ratio'],
+  },
+];
+for (const { name, measure, header } of parts) {
+  if (!values.parts.split(',').includes(name)) continue;
+  const rows: Row[] = [header];
+  for (const nodes of numbers(values.nodes)) rows.push(...(await measure(nodes)));
+  console.log(formatMarkdownTable(rows));
+}

@@ -295,7 +295,9 @@ export class FakeNode {
       memory: {
         isActive: false,
         isTight: false,
-        whenRoom: () => undefined,
+        isPressed: false,
+        isFull: () => false,
+        hasRoom: () => true,
         trackWrite: () => {},
         record: () => {},
         flushAccesses: () => {},

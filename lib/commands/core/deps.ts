@@ -276,7 +276,15 @@ export interface CommandDeps {
   readonly health: HealthDeps;
   readonly memory: Pick<
     MemoryLimit,
-    'isActive' | 'isTight' | 'whenRoom' | 'trackWrite' | 'record' | 'flushAccesses' | 'usageOf'
+    | 'isActive'
+    | 'isPressed'
+    | 'isTight'
+    | 'isFull'
+    | 'hasRoom'
+    | 'trackWrite'
+    | 'record'
+    | 'flushAccesses'
+    | 'usageOf'
   >;
   readonly connections: ConnectionsDeps;
   readonly disk: DiskDeps;

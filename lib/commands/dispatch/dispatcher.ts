@@ -48,6 +48,7 @@ import {
   noAuthError,
   notAllowedInMultiError,
   notAllowedWhileSubscribedError,
+  outOfMemoryError,
   toErrorReply,
   unknownCommand,
   unknownSubcommand,
@@ -65,6 +66,7 @@ import { contextInTransaction } from '../transactions/atomic-handler.ts';
 import { createPeerSession, runForwardedBatch } from '../transactions/forwarded-exec.ts';
 import { serveKeyOperation } from '../transactions/key-operations.ts';
 import { resetMultiState } from '../transactions/transactions.ts';
+import { admitAtLimit, mayNeedRoom } from './memory-admission.ts';
 import { commandTable } from './table.ts';
 
 /** Commands that a RESP2 client may send while it is subscribed. */
@@ -152,7 +154,7 @@ export class Dispatcher implements Dispatch {
     if (this.#pause.isActive) return false;
     if (session.contexts !== undefined) return false;
     const { memory } = this.#deps;
-    if (memory.isActive && mayAddData(session, entry) && memory.isTight) return false;
+    if (memory.isActive && mayNeedRoom(session, entry) && memory.isTight) return false;
     if (this.#joinsScriptQueue(session, args, entry)) return 'queued';
     if (entry.isScript && isIndependentScript(this.#callOf(session), entry, args)) return true;
     // In a multi-node ring a transaction waits for other nodes before it executes, so later
@@ -291,13 +293,14 @@ export class Dispatcher implements Dispatch {
 
   /**
    * `sinceMs` is the arrival time of a request that had to wait behind earlier requests of its
-   * connection.
+   * connection. `hasRoom` means that `maxmemory` has admitted the request already.
    */
   #admit(
     session: Session,
     entry: CommandEntry | undefined,
     rawArgs: readonly Buffer[],
     sinceMs?: number,
+    hasRoom = false,
   ): MaybePromise<Reply> {
     session.lastCommand = entry?.fullName ?? '';
     const refusal =
@@ -309,12 +312,10 @@ export class Dispatcher implements Dispatch {
     if (isNew && this.#pause.mustWait(session, mayWrite(session, entry, 'mayReplicate')))
       return this.#admitAfterPause(session, entry, rawArgs);
     const { memory } = this.#deps;
-    const isLimited = memory.isActive && mayAddData(session, entry);
-    const room = isLimited && isNew ? memory.whenRoom(entry.keysOf(rawArgs)) : undefined;
-    if (room !== undefined) {
-      const owned = retainArguments(rawArgs);
-      return room.then(() => this.#admit(session, entry, owned));
-    }
+    const isLimited = memory.isActive && mayNeedRoom(session, entry);
+    // A request that has waited for its predecessors must not wait again, or others would overtake it.
+    if (isLimited && isNew && !hasRoom && memory.isPressed)
+      return this.#admitAtLimit(session, entry, rawArgs);
     if (memory.isActive) recordKeyUsage(this.#deps, session, entry, rawArgs);
     const args = entry.withCanonicalName(rawArgs);
     if (session.queue !== undefined && !neverQueued.has(entry.fullName)) {
@@ -331,6 +332,22 @@ export class Dispatcher implements Dispatch {
     if (isLimited && isPromise(reply)) memory.trackWrite(args, reply);
     if (session.caching !== undefined) resetCachingAfter(session, entry, reply);
     return reply;
+  }
+
+  #admitAtLimit(
+    session: Session,
+    entry: CommandEntry,
+    rawArgs: readonly Buffer[],
+  ): MaybePromise<Reply> {
+    const { system, health } = this.#deps;
+    const args = retainArguments(rawArgs);
+    const sinceMs = system.clock.monotonicMs();
+    return andThen(admitAtLimit(this.#callOf(session), { entry, args }), (hasRoom) => {
+      if (!hasRoom) return this.#reject(session, entry, outOfMemoryError);
+      if (mayWrite(session, entry, 'mayReplicate') && health.stalledSince(sinceMs))
+        return this.#reject(session, entry, toErrorReply(new NotCoordinator()).text);
+      return this.#admit(session, entry, args, undefined, true);
+    });
   }
 
   #admitAfterPause(
@@ -460,11 +477,6 @@ export class Dispatcher implements Dispatch {
 function abortTransaction(session: Session, refusal: string): string {
   resetMultiState(session);
   return `EXECABORT Transaction discarded because of: ${refusal.replace(/^ERR /, '')}`;
-}
-
-function mayAddData(session: Session, entry: CommandEntry): boolean {
-  if (session.queue === undefined) return entry.addsData || (entry.isScript && entry.mayWrite);
-  return entry.row.name === 'exec' && session.queue.some((command) => command.entry.mayWrite);
 }
 
 /** `flag` selects the property that counts as a write. EXEC is a write if any queued command is. */

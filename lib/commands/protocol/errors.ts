@@ -8,6 +8,7 @@ import { withoutPrefix } from '../../base/error-codes.ts';
 import { isUnavailable, RedisError, StoreError, type StoreErrorCode } from '../../base/errors.ts';
 import { ErrorReply } from '../../redis/resp/reply.ts';
 
+export const outOfMemoryError = "OOM command not allowed when used memory > 'maxmemory'.";
 export const noAuthError = 'NOAUTH Authentication required.';
 export const notAllowedInMultiError = 'ERR Command not allowed inside a transaction';
 export const execAbortError = 'EXECABORT Transaction discarded because of previous errors.';

@@ -3,6 +3,7 @@ import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { globMatches } from '../../base/glob.ts';
 import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
+import type { ScriptFlag } from '../../redis/lua/host.ts';
 import { MapReply, ok, type Reply, SetReply, SimpleString } from '../../redis/resp/reply.ts';
 import type { Command, CommandContext, Handler } from '../core/command.ts';
 import { helpSubcommand } from '../core/help.ts';
@@ -119,9 +120,25 @@ const stats: Handler = (call) =>
 
 const badCount = 'ERR Bad number of keys provided';
 
+function functionNameIn(args: readonly Buffer[]): string {
+  return argument(args, 1).toString('latin1').toLowerCase();
+}
+
+/** Returns the flags of the function that an FCALL request names, if it exists. */
+export function flagsOfFunction(
+  call: CommandContext,
+  args: readonly Buffer[],
+): MaybePromise<ReadonlySet<ScriptFlag> | undefined> {
+  const name = functionNameIn(args);
+  return andThen(
+    getLibraries(call, name),
+    (libraries) => findLibraryByFunction(libraries, name)?.functions.get(name)?.flags,
+  );
+}
+
 function fcallHandler(isReadOnly: boolean): Handler {
   return (call, args) => {
-    const name = argument(args, 1).toString('latin1').toLowerCase();
+    const name = functionNameIn(args);
     const libraries = call.txn?.memoize('libraries', () => getLibraries(call, name));
     const library = findLibraryByFunction(libraries, name);
     const called = library?.functions.get(name);

@@ -28,6 +28,7 @@ import { type CommandContext, type Handler, stableAcrossRetries } from '../core/
 import type { CommandDeps } from '../core/deps.ts';
 import { recordKeyUsage } from '../keyspace/key-usage.ts';
 import { argument, parseClampedInteger } from '../protocol/arguments.ts';
+import { outOfMemoryError } from '../protocol/errors.ts';
 import { redisVersionOf } from '../protocol/redis-version.ts';
 import { Session } from '../session/session.ts';
 import type { TrackedContexts } from '../session/tracked-contexts.ts';
@@ -76,6 +77,11 @@ export const scriptKillHandler: Handler = () => {
   throw new RedisError('NOTBUSY No scripts in execution right now.');
 };
 
+/** True if a script with these flags must not start at `maxmemory`. */
+export function requiresRoom(flags: ReadonlySet<ScriptFlag>): boolean {
+  return !flags.has('allow-oom') && !flags.has('no-writes');
+}
+
 /** Must be called inside a transaction. */
 export function runScript(
   call: CommandContext,
@@ -88,6 +94,10 @@ export function runScript(
   if (scriptArgs.isReadOnly && runnable.flags?.has('no-writes') === false) {
     throw new RedisError('ERR Can not execute a script with write flag using *_ro command.');
   }
+  // The limit may have been reached since the request was admitted.
+  const { memory } = call.deps;
+  const isLimited = memory.isActive && runnable.flags !== undefined && requiresRoom(runnable.flags);
+  if (isLimited && memory.isFull(scriptArgs.keys)) throw new RedisError(outOfMemoryError);
   const run = (): Reply => {
     const { contexts } = call.session;
     // The connection inherits the causal contexts that the script saw, unless the script is

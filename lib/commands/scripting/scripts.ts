@@ -2,11 +2,13 @@
 import { mapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
-import type { Script } from '../../redis/lua/host.ts';
+import type { Script, ScriptFlag } from '../../redis/lua/host.ts';
 import { sha1 as sha1Of } from '../../redis/lua/sha1.ts';
+import { parseScriptShebang } from '../../redis/lua/shebang.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
 import type { Command, CommandContext, Handler } from '../core/command.ts';
 import { helpSubcommand } from '../core/help.ts';
+import type { CommandMetadata } from '../metadata/command-metadata.ts';
 import { argument, isKeyword } from '../protocol/arguments.ts';
 import type { CachedScript } from '../script-cache/script-cache.ts';
 import { currentTransaction } from '../transactions/atomic-handler.ts';
@@ -47,6 +49,17 @@ function find(
     if (source !== undefined) scripts.learn(source);
     return scripts.find(sha1);
   });
+}
+
+/** Returns the flags of the script of an EVAL or EVALSHA request, if it exists and has a shebang. */
+export function flagsOfScript(
+  call: CommandContext,
+  { row }: CommandMetadata,
+  args: readonly Buffer[],
+): MaybePromise<ReadonlySet<ScriptFlag> | undefined> {
+  const script = mapKey(argument(args, 1));
+  if (row.takesScriptSource) return parseScriptShebang(script).flags;
+  return andThen(find(call, script.toLowerCase()), (found) => found?.script.flags);
 }
 
 function evalshaHandler(isReadOnly: boolean): Handler {

@@ -1,49 +1,36 @@
 /**
- * Deletes keys while this node's data exceeds `maxmemory` (rule: eviction). Each eviction is an
- * ordinary replicated delete, so all owners lose the key and none can bring it back.
+ * Makes room while this node's data exceeds `maxmemory` (rule: eviction). The elements of dead
+ * collections go first. Each eviction after that is an ordinary replicated delete, so all owners lose
+ * the key and none can bring it back.
  */
 
+import { fromMapKeyPooled } from '../../base/bytes.ts';
 import { RedisError, StoreError } from '../../base/errors.ts';
-import { noop } from '../../base/maybe-promise.ts';
-import type { System } from '../../base/runtime/interfaces.ts';
 import { sleepFor } from '../../base/runtime/interfaces.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
-import { slotCount } from '../../model/ring/slots.ts';
-import { slotRange } from '../../storage/engine/keys.ts';
-import type { Store } from '../../storage/engine/store.ts';
 import {
   expiringKeysCounter,
   liveBytesCounter,
   liveKeysCounter,
 } from '../../storage/records/counters.ts';
-import type { RecordKey } from '../../storage/records/record-key.ts';
-import type { Replica } from '../../storage/replica/replica.ts';
+import { parseRecordKey, type RecordKey } from '../../storage/records/record-key.ts';
 import type { Sweeper } from '../../storage/replica/sweeper.ts';
-import { type Candidate, KeySampler } from './key-sampler.ts';
+import type { Candidate } from './candidates.ts';
+import { KeySampler, type KeySamplerDeps } from './key-sampler.ts';
 import type { EvictionSettings } from './policy.ts';
+import { UnownedBytes } from './unowned-bytes.ts';
 import { VictimSelector } from './victim-selector.ts';
 
-/** Eviction continues down to this share of the limit, so that it works in batches. */
+/** A batch may evict down to this share of the limit. */
 const targetShare = 0.99;
-const sampleKeys = 512;
 /** A frequency takes long to rebuild, so evicting the wrong key costs more than under LRU. */
 const lfuSampleFactor = 3;
-/** A sample is used as it is after this many pages, unless it is empty. */
-const maxSamplePages = 64;
 /** The pause after a batch that made no room. */
 const retryMs = 200;
-/** Writes are refused after this many such batches in a row, which outlasts a failover. */
-const maxAttempts = 10;
-/** Below this share of keys with a TTL, they are found through the cleanup index. */
-const sparseShare = 0.1;
 
-export interface EvictorDeps {
-  readonly system: System;
-  readonly store: Store;
-  readonly replica: Replica;
+export interface EvictorDeps extends KeySamplerDeps {
   readonly sweeper: Sweeper;
   readonly ring: RingView;
-  readonly databases: number;
   settings(): EvictionSettings;
   /** Keys with lower scores are evicted first. */
   scoreOf(candidate: Candidate, nowMs: number): number;
@@ -60,18 +47,25 @@ export class Evictor {
   /** The number of keys that this node has evicted since startup or CONFIG RESETSTAT. */
   evictedKeys = 0;
   readonly #deps: EvictorDeps;
-  #sweep: { readonly sampler: KeySampler; readonly selector: VictimSelector } | undefined;
+  readonly #unowned: UnownedBytes;
+  #sampler: KeySampler | undefined;
+  #selector: VictimSelector;
   #running: Promise<void> | undefined;
-  #hasFailed = false;
   #isStopped = false;
 
   constructor(deps: EvictorDeps) {
     this.#deps = deps;
+    this.#unowned = new UnownedBytes(deps.ring, deps.replica);
+    this.#selector = new VictimSelector(deps.system.random);
+    deps.replica.onWrite((recordKey, _previous, row, addedBytes) => {
+      if (!recordKey.isElement) this.#sampler?.onWrite(recordKey, row);
+      if (recordKey.db < deps.databases()) this.#unowned.add(recordKey.slot, addedBytes);
+    });
   }
 
-  /** The size of the keys, values and metadata that this node stores. */
+  /** The size of the keys, values and metadata that this node owns. */
   get usedBytes(): number {
-    return this.#sum(liveBytesCounter);
+    return Math.max(this.#sum(liveBytesCounter) - this.#unowned.total, 0);
   }
 
   get keys(): number {
@@ -81,32 +75,33 @@ export class Evictor {
   #sum(counterOf: (db: number) => number): number {
     const { store, databases } = this.#deps;
     let sum = 0;
-    for (let db = 0; db < databases; db += 1) sum += store.counter(counterOf(db));
+    for (let db = databases() - 1; db >= 0; db -= 1) sum += store.counter(counterOf(db));
     return Math.max(sum, 0);
   }
 
-  /** True if the policy allows no eviction, or the latest attempt found nothing it could evict. */
-  get isStuck(): boolean {
-    return this.#hasFailed || !this.#hasCandidates();
-  }
-
-  #hasCandidates(): boolean {
+  /** True if the policy allows evicting some of the keys. */
+  get hasCandidates(): boolean {
     const { order, isVolatile } = this.#deps.settings();
-    return order !== undefined && (!isVolatile || this.#sum(expiringKeysCounter) > 0);
+    return order !== undefined && this.#sum(isVolatile ? expiringKeysCounter : liveKeysCounter) > 0;
   }
 
   /** Discards what earlier samples have shown. Call when the policy changes. */
   reset(): void {
-    this.#sweep = undefined;
-    this.#hasFailed = false;
+    const { order, isVolatile } = this.#deps.settings();
+    this.#sampler = order === undefined ? undefined : new KeySampler(this.#deps, isVolatile);
+    this.#selector = new VictimSelector(this.#deps.system.random);
   }
 
-  /** Starts evicting, unless that is in progress already. */
+  /** Starts making room, unless that is in progress already. */
   wake(): void {
-    if (this.#running !== undefined || this.#excessBytes() <= 0) return;
-    this.#running = this.#run().finally(() => {
-      this.#running = undefined;
-    });
+    if (this.#running !== undefined || this.#isStopped) return;
+    if (!this.#deps.sweeper.deadElements.hasBacklog && !this.#mustEvict()) return;
+    // The first step runs later, because it calls back into the code that is calling now.
+    this.#running = Promise.resolve()
+      .then(() => this.#run())
+      .finally(() => {
+        this.#running = undefined;
+      });
   }
 
   async stop(): Promise<void> {
@@ -114,52 +109,42 @@ export class Evictor {
     await this.#running;
   }
 
-  #excessBytes(): number {
-    const { limitBytes } = this.#deps.settings();
-    if (limitBytes === 0 || this.#isStopped || !this.#hasCandidates()) return 0;
-    return this.usedBytes - limitBytes * targetShare;
+  #mustEvict(): boolean {
+    return this.#isOverLimit() && this.hasCandidates;
   }
 
+  #isOverLimit(): boolean {
+    const { limitBytes } = this.#deps.settings();
+    return limitBytes > 0 && !this.#isStopped && this.usedBytes > limitBytes;
+  }
+
+  /** The elements of a dead collection count as data until the sweeper has dealt with their rows. */
   async #run(): Promise<void> {
-    const { system, onProgress } = this.#deps;
-    for (let failures = 0; this.#excessBytes() > 0; ) {
-      failures = (await this.#evictBatch()) ? 0 : failures + 1;
-      this.#hasFailed = failures > 0 && (this.#hasFailed || failures >= maxAttempts);
+    const { system, sweeper, onProgress } = this.#deps;
+    for (;;) {
+      if (sweeper.deadElements.hasBacklog) await sweeper.releaseDeadElements(() => this.#isStopped);
       onProgress();
-      if (failures > 0) await sleepFor(system.timers, retryMs);
+      const bulkStep = this.#isOverLimit() ? sweeper.deadElements.hurryBulkCleanup() : undefined;
+      if (bulkStep !== undefined) await bulkStep;
+      else if (!this.#mustEvict()) return;
+      else if (!(await this.#evictBatch())) await sleepFor(system.timers, retryMs);
     }
-    this.#hasFailed = false;
   }
 
   /** Returns false if it made no room. */
   async #evictBatch(): Promise<boolean> {
-    const { system, store, settings, scoreOf } = this.#deps;
-    const { random } = system;
-    this.#sweep ??= {
-      sampler: new KeySampler(
-        store,
-        this.#deps.replica,
-        slotRange(random.below(slotCount), slotCount).from,
-      ),
-      selector: new VictimSelector(random),
-    };
-    const { sampler, selector } = this.#sweep;
+    const { system, store, ring, settings } = this.#deps;
+    if (this.#sampler?.isOutdated !== false) this.reset();
+    const sampler = this.#sampler;
+    if (sampler === undefined) return false;
     try {
-      const sample = await this.#sample(sampler);
-      const nowMs = system.clock.wallMs();
-      const scored = sample.map((candidate) => ({
-        candidate,
-        bytes: candidate.bytes,
-        score: scoreOf(candidate, nowMs),
-      }));
-      const { samples, isVolatile, order } = settings();
-      const strictness = order === 'lfu' ? lfuSampleFactor : 1;
-      const goal = { bytes: this.#excessBytes(), samples: samples * strictness, keys: this.keys };
-      if (goal.bytes <= 0) return true;
-      const victims = selector.select(scored, goal);
-      const results = await Promise.all(
-        victims.map(({ candidate }) => this.#evictOne(candidate, isVolatile)),
-      );
+      const sample = await sampler.sample();
+      // A failed write may have hidden keys from the sampler.
+      if (sample.length === 0 && sampler.knowsAll) this.reset();
+      const victims = await this.#choose(sample.filter(({ slot }) => ring.isOwner(slot)));
+      if (!this.#mustEvict() || sampler !== this.#sampler) return sample.length > 0;
+      const { isVolatile } = settings();
+      const results = await Promise.all(victims.map((one) => this.#evictOne(one, isVolatile)));
       await store.readable();
       return results.includes(true);
     } catch (error) {
@@ -169,37 +154,54 @@ export class Evictor {
     }
   }
 
-  async #sample(sampler: KeySampler): Promise<readonly Candidate[]> {
-    const { ring, settings } = this.#deps;
-    const { isVolatile } = settings();
-    const isSparse = isVolatile && this.#sum(expiringKeysCounter) < sparseShare * this.keys;
-    const sample = new Map<string, Candidate>();
-    // A sweep that starts in the middle has seen every key when it reaches the end a second time.
-    for (let pages = 0, ends = 0; ends < 2 && !this.#isStopped; pages += 1) {
-      if (sample.size >= sampleKeys || (sample.size > 0 && pages >= maxSamplePages)) break;
-      const page = await (isSparse ? sampler.nextExpiringPage() : sampler.nextPage());
-      for (const candidate of page.candidates) {
-        const { recordKey, expireAtMs } = candidate;
-        const isAllowed = !isVolatile || expireAtMs !== 0;
-        if (isAllowed && ring.isOwner(recordKey.slot)) sample.set(recordKey.id, candidate);
-      }
-      if (page.isLast) ends += 1;
-    }
-    return [...sample.values()];
+  /** Returns the worst keys of the sample, and no more than are needed. */
+  async #choose(sample: readonly Candidate[]): Promise<readonly Candidate[]> {
+    const { system, settings, scoreOf } = this.#deps;
+    const nowMs = system.clock.wallMs();
+    const { keys, usedBytes } = this;
+    const scored = sample.map((candidate) => ({
+      candidate,
+      bytes: candidate.isCollection ? usedBytes / keys : candidate.bytes,
+      score: scoreOf(candidate, nowMs),
+    }));
+    const { samples, order, limitBytes } = settings();
+    const strictness = order === 'lfu' ? lfuSampleFactor : 1;
+    const excessBytes = usedBytes - limitBytes * targetShare;
+    const goal = { bytes: excessBytes, samples: samples * strictness, keys };
+    const chosen = this.#selector.select(scored, goal).map(({ candidate }) => candidate);
+    // The collections may be far larger than the average. The size of the last one does not matter.
+    const sizes = await Promise.all(chosen.slice(0, -1).map((one) => this.#measure(one)));
+    let bytes = 0;
+    const last = sizes.findIndex((size) => {
+      bytes += size;
+      return bytes >= goal.bytes;
+    });
+    return last < 0 ? chosen : chosen.slice(0, last + 1);
   }
 
-  async #evictOne({ recordKey, isCollection }: Candidate, onlyWithTtl: boolean): Promise<boolean> {
+  async #measure(candidate: Candidate): Promise<number> {
+    if (!candidate.isCollection) return candidate.bytes;
+    return candidate.bytes + (await this.#deps.sweeper.deadElements.sizeOf(recordKeyOf(candidate)));
+  }
+
+  async #evictOne(candidate: Candidate, onlyWithTtl: boolean): Promise<boolean> {
+    const recordKey = recordKeyOf(candidate);
     try {
+      if (await this.evict(recordKey, onlyWithTtl)) {
+        this.evictedKeys += 1;
+        return true;
+      }
       // If another owner has evicted the key, that has made room here too.
-      if (!(await this.evict(recordKey, onlyWithTtl)))
-        return (await this.#deps.replica.readVisible(recordKey)) === undefined;
+      const isGone = (await this.#deps.replica.readVisible(recordKey)) === undefined;
+      if (isGone) this.#sampler?.forget(candidate.name);
+      return isGone;
     } catch (error) {
       if (error instanceof RedisError || error instanceof StoreError) return false;
       throw error;
     }
-    this.evictedKeys += 1;
-    // The elements count as data until their rows are gone.
-    if (isCollection) await this.#deps.sweeper.deadElements.cleanKey(recordKey).catch(noop);
-    return true;
   }
+}
+
+function recordKeyOf({ name }: Candidate): RecordKey {
+  return parseRecordKey(fromMapKeyPooled(name));
 }

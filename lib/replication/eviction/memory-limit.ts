@@ -2,16 +2,17 @@
  * Enforces `maxmemory`, the limit on a node's data. It records which keys are used, wakes the evictor,
  * and decides whether a write may start, must wait for room or is refused.
  */
-import { Deferred } from '../../base/maybe-promise.ts';
+import { ownedCopy } from '../../base/bytes.ts';
+import { Deferred, type MaybePromise } from '../../base/maybe-promise.ts';
 import type { Timer } from '../../base/runtime/interfaces.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
 import { slotOf } from '../../model/ring/slots.ts';
 import type { FlushTimestamps } from '../../storage/records/flush-timestamps.ts';
 import type { KeyLocator } from '../../storage/records/record-key.ts';
 import { AccessTable, decayed, initialFrequency, type KeyUsage } from './access-table.ts';
+import type { Candidate } from './candidates.ts';
 import { Evictor, type EvictorDeps } from './evictor.ts';
-import type { Candidate } from './key-sampler.ts';
-import type { EvictionSettings } from './policy.ts';
+import type { DataSize, EvictionSettings } from './policy.ts';
 import { UsageExchange } from './usage-exchange.ts';
 import type { Access, AccessKind, Pressure } from './usage-messages.ts';
 
@@ -26,6 +27,8 @@ const rowOverheadBytes = 100;
 export interface MemoryLimitDeps extends Omit<EvictorDeps, 'settings' | 'scoreOf' | 'onProgress'> {
   readonly transport: Transport;
   readonly locator: KeyLocator;
+  /** How long a write may wait for room. */
+  maxWaitMs(): number;
 }
 
 const disabled: EvictionSettings = {
@@ -52,6 +55,8 @@ export class MemoryLimit {
   #trackedSinceMs = 0;
   #flushed: FlushTimestamps;
   #pressure: Pressure = 'none';
+  /** When writes began to wait for this node. */
+  #behindSinceMs: number | undefined;
   #usedBytes = 0;
   #inFlightBytes = 0;
   #room: Deferred<void> | undefined;
@@ -75,7 +80,7 @@ export class MemoryLimit {
   /** The limit is lifted while expiry is frozen, because the node then copies another server. */
   get #settings(): EvictionSettings {
     const isCopying = this.#deps.system.clock.expiryFrozenAtMs !== undefined;
-    return isCopying ? disabled : this.#configured;
+    return isCopying ? { ...this.#configured, limitBytes: 0 } : this.#configured;
   }
 
   get #isTracking(): boolean {
@@ -84,10 +89,17 @@ export class MemoryLimit {
 
   configure(settings: EvictionSettings): void {
     if (!this.#isTracking) this.#trackedSinceMs = this.#deps.system.clock.wallMs();
+    const { order, isVolatile } = this.#configured;
     this.#configured = settings;
     if (!this.#isTracking) this.#table.clear();
-    this.evictor.reset();
+    if (settings.order !== order || settings.isVolatile !== isVolatile) this.evictor.reset();
     this.#update();
+  }
+
+  get dataSize(): DataSize {
+    const { usedBytes, evictedKeys } = this.evictor;
+    const { limitBytes, order } = this.#configured;
+    return { usedBytes, limitBytes, evicts: order !== undefined, evictedKeys };
   }
 
   async stop(): Promise<void> {
@@ -147,11 +159,11 @@ export class MemoryLimit {
     return this.#table.get(id) ?? { usedAtMs: fallbackMs, frequency: initialFrequency };
   }
 
-  #scoreOf({ recordKey, writtenAtMs, expireAtMs }: Candidate, nowMs: number): number {
+  #scoreOf({ db, hash32, writtenAtMs, expireAtMs }: Candidate, nowMs: number): number {
     const settings = this.#configured;
     if (settings.order === 'ttl') return expireAtMs;
     if (settings.order === 'random') return this.#deps.system.random.u48();
-    const usage = this.#usage(idOf(recordKey.db, recordKey.hash32), writtenAtMs);
+    const usage = this.#usage(idOf(db, hash32), writtenAtMs);
     const rank = settings.order === 'lfu' ? decayed(usage, nowMs, settings) : 0;
     return rank * 2 ** 44 + usage.usedAtMs;
   }
@@ -159,14 +171,36 @@ export class MemoryLimit {
   /** True if an owner of one of the keys is over its limit and cannot make room. */
   isFull(keys: readonly Buffer[]): boolean {
     this.#update();
-    return this.#anyOwnerHas('full', keys);
+    return this.#admitsNothing || this.#anyOwnerHas('full', keys);
   }
 
-  /** Returns a promise if a write to these keys must wait. It may resolve before there is room. */
-  whenRoom(keys: readonly Buffer[]): PromiseLike<void> | undefined {
-    if (!this.#anyOwnerHas('behind', keys)) return undefined;
-    this.#room ??= new Deferred();
-    return this.#room;
+  /** Tests set such a limit to provoke errors, because Redis exceeds it even when it is empty. */
+  get #admitsNothing(): boolean {
+    const { limitBytes } = this.#settings;
+    return limitBytes > 0 && limitBytes < rowOverheadBytes;
+  }
+
+  /** True if some member is short of room. */
+  get isPressed(): boolean {
+    this.#update();
+    return this.#pressure !== 'none' || this.#exchange.isAnyPressed;
+  }
+
+  /** Tells whether a write to these keys may start. Waits while their owners are making room. */
+  hasRoom(keys: readonly Buffer[]): MaybePromise<boolean> {
+    if (this.isFull(keys)) return false;
+    return this.#anyOwnerHas('behind', keys) ? this.#awaitRoom(keys.map(ownedCopy)) : true;
+  }
+
+  async #awaitRoom(keys: readonly Buffer[]): Promise<boolean> {
+    const { clock } = this.#deps.system;
+    const deadlineMs = clock.monotonicMs() + this.#deps.maxWaitMs();
+    do {
+      this.#room ??= new Deferred();
+      await this.#room;
+      if (clock.monotonicMs() >= deadlineMs || this.#isStopped || this.isFull(keys)) return false;
+    } while (this.#anyOwnerHas('behind', keys));
+    return true;
   }
 
   #anyOwnerHas(pressure: Pressure, keys: readonly Buffer[]): boolean {
@@ -181,8 +215,7 @@ export class MemoryLimit {
 
   /** True if a connection's writes must run one at a time, so that they cannot overshoot the limit. */
   get isTight(): boolean {
-    this.#update();
-    if (this.#pressure !== 'none' || this.#exchange.isAnyPressed) return true;
+    if (this.isPressed) return true;
     const { limitBytes, order } = this.#settings;
     // The other members are assumed to have as much in flight as this node.
     const inFlightBytes = this.#inFlightBytes * this.#deps.ring.active.length;
@@ -209,15 +242,26 @@ export class MemoryLimit {
     const { limitBytes } = this.#settings;
     const before = this.#pressure;
     this.#usedBytes = limitBytes === 0 ? 0 : this.evictor.usedBytes;
-    this.#pressure = 'none';
-    if (this.#usedBytes > limitBytes) {
-      this.evictor.wake();
-      if (this.evictor.isStuck) this.#pressure = 'full';
-      else if (this.#usedBytes > limitBytes * waitShare) this.#pressure = 'behind';
-    }
+    this.#pressure = this.#measurePressure(limitBytes);
+    if (this.#usedBytes > limitBytes) this.evictor.wake();
     this.#exchange.announce(this.#pressure);
     if (this.#pressure !== before) this.#wakeWriters();
     this.#setActive(!this.#isStopped && (this.#isTracking || this.#exchange.isAnyPressed));
+  }
+
+  /** A node that has kept writes waiting for too long counts as full until it has caught up. */
+  #measurePressure(limitBytes: number): Pressure {
+    const { system, sweeper, maxWaitMs } = this.#deps;
+    const sinceMs = this.#behindSinceMs;
+    this.#behindSinceMs = undefined;
+    if (this.#admitsNothing) return 'full';
+    if (this.#usedBytes <= limitBytes) return 'none';
+    const { hasCandidates } = this.evictor;
+    if (hasCandidates && this.#usedBytes <= limitBytes * waitShare) return 'none';
+    if (!hasCandidates && !sweeper.deadElements.hasBacklog) return 'full';
+    const nowMs = system.clock.monotonicMs();
+    this.#behindSinceMs = sinceMs ?? nowMs;
+    return nowMs - this.#behindSinceMs < maxWaitMs() ? 'behind' : 'full';
   }
 
   #wakeWriters(): void {
@@ -238,6 +282,10 @@ export class MemoryLimit {
     this.#exchange.flush();
     if (this.#isTracking) this.#currentTable().reserve(this.evictor.keys);
     this.#update();
+    // Expired collections pile up while a member is down.
+    const { ring } = this.#deps;
+    if (this.#settings.limitBytes > 0 && ring.countUp(ring.active) < ring.active.length)
+      this.evictor.wake();
     this.#wakeWriters();
   }
 }

@@ -23,6 +23,16 @@ export interface EvictionSettings extends LfuSettings {
   readonly samples: number;
 }
 
+/** The size of a node's data, and what `maxmemory` does about it outside an import. */
+export interface DataSize {
+  readonly usedBytes: number;
+  /** 0 means no limit. */
+  readonly limitBytes: number;
+  /** False under `noeviction`. */
+  readonly evicts: boolean;
+  readonly evictedKeys: number;
+}
+
 export function parsePolicy(policy: string): Pick<EvictionSettings, 'order' | 'isVolatile'> {
   const [scope, order] = policy.split('-');
   return { order: order as EvictionSettings['order'], isVolatile: scope === 'volatile' };

@@ -28,6 +28,7 @@ import type { SaveManager } from '../../commands/dump-files/saves.ts';
 import { ValueTransfers } from '../../commands/dump-files/value-transfers.ts';
 import { removeExpiredFields } from '../../commands/hash/expired-fields.ts';
 import { keyEvents } from '../../commands/notifications/notifier.ts';
+import { outOfMemoryError } from '../../commands/protocol/errors.ts';
 import type { LibraryNameStore } from '../../commands/script-cache/function-cache.ts';
 import { createContextCodec } from '../../model/causal/context.ts';
 import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
@@ -57,8 +58,6 @@ const readOnly = {
   scope: 'writes',
   text: "READONLY You can't write against a read only replica.",
 } as const;
-
-const outOfMemory = "OOM command not allowed when used memory > 'maxmemory'.";
 
 type InfoSources = Parameters<typeof dynamoInfoFields>[0] &
   Parameters<typeof persistenceInfoFields>[0];
@@ -209,7 +208,7 @@ function createCommandDeps(
         founding.refusal ?? servingGuard.current ?? (imports?.isActive ? readOnly : undefined),
       noRoomError: (command, args, db, usesReserve) => {
         const isLimited = memory.isActive && command.addsData && usesReserve !== true;
-        if (isLimited && memory.isFull(command.keysOf(args))) return outOfMemory;
+        if (isLimited && memory.isFull(command.keysOf(args))) return outOfMemoryError;
         return coordination.fullDisks.refusal(command, args, db, usesReserve);
       },
       outage: () => readiness.outage,

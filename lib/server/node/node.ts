@@ -274,7 +274,9 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
     memory: new MemoryLimit({
       ...localComponents,
       ring: coordination.members,
-      databases,
+      databases: () => topology.identity.databases,
+      maxCandidateBytes: config.number('cache-bytes') / 8,
+      maxWaitMs: () => config.number('request-timeout-ms'),
       locator: new KeyLocator(ringKey),
     }),
   };
