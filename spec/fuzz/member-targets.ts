@@ -283,7 +283,16 @@ export const memberTargets: readonly FuzzTarget[] = [
     read: decodeBallotState,
   }),
   codecTarget<ImportMessage>('import message', {
-    values: [{ record: noImport, requestsEnd: true, progress: initialProgress }],
+    values: [
+      { record: noImport, requestsEnd: true, progress: initialProgress },
+      {
+        record: { ...noImport, caveat: 'unchecked' },
+        requestsEnd: true,
+        end: { id: 7, mode: 'force' },
+        refusal: { id: 6, error: 'ERR no' },
+        size: { usedBytes: 9, limitBytes: 8, evicts: true, evictedKeys: 1 },
+      },
+    ],
     write: encodeImportState,
     read: decodeImportMessage,
   }),

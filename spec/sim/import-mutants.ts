@@ -2,6 +2,8 @@
 
 import type { Mutant } from './mutant-types.ts';
 
+const cutover = 'spec/sim/cutover.spec.ts';
+
 function mutant(name: string, why: string, file: string, find: string, replace: string): Mutant {
   return {
     name,
@@ -47,4 +49,60 @@ export const importMutants: readonly Mutant[] = [
     '!(await this.#authority.confirm())',
     'false',
   ),
+  {
+    name: 'cutover-ignores-peer-sizes',
+    why: 'an import ends although another member would evict',
+    spec: cutover,
+    edits: [
+      {
+        file: 'lib/commands/import/import-exchange.ts',
+        find: 'if (message.size !== undefined) this.#sizes.set(from, message.size);',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'cutover-trusts-absent-member',
+    why: 'a member that is down is judged by its size before it went down',
+    spec: cutover,
+    edits: [
+      {
+        file: 'lib/commands/import/import-exchange.ts',
+        find: ' || ring.isDown(member) ? largest',
+        replace: ' ? largest',
+      },
+    ],
+  },
+  {
+    name: 'cutover-trusts-link',
+    why: 'an import ends although the source has writes that never arrived',
+    spec: cutover,
+    edits: [
+      {
+        file: 'lib/commands/import/follower.ts',
+        find: 'end?.offset ?? this.#received',
+        replace: 'this.#received',
+      },
+    ],
+  },
+  {
+    name: 'cutover-without-importer',
+    why: 'an import ends unnoticed while the importing node is down',
+    spec: cutover,
+    edits: [
+      { file: 'lib/commands/import/live-import.ts', find: ': [importerDown])', replace: ': [])' },
+    ],
+  },
+  {
+    name: 'load-ignores-peer-evictions',
+    why: 'a load succeeds although another member evicts its keys',
+    spec: cutover,
+    edits: [
+      {
+        file: 'lib/commands/dump/eviction-watch.ts',
+        find: 'imports?.memberSizes() ?? ',
+        replace: '',
+      },
+    ],
+  },
 ];

@@ -56,7 +56,7 @@ async function runScenario(
   const cutover = random.pick(['crash', 'pause', 'isolate', 'healthy'] as const);
   if (cutover === 'isolate') harness.isolate([0], 8000);
   else if (cutover !== 'healthy') harness[cutover](0, 8000);
-  await untilOk(1, 'REPLICAOF', 'NO', 'ONE');
+  await untilOk(1, 'DYN.REPLICAOF', 'NO', 'ONE', ...(cutover === 'healthy' ? [] : ['FORCE']));
   await untilOk(2, 'SET', 'late', 'v');
   writer = startWriter();
   await ring.time.advance(10_000);

@@ -9,6 +9,8 @@ import type { SeededRandom } from './seeded-random.ts';
 
 export const sourceKeys = ['a', 'b', 'c', 'd', 'e', 'f'];
 
+const replicationId = 'f'.repeat(40);
+
 interface List {
   readonly items: string[];
   expireAtMs: number;
@@ -17,6 +19,8 @@ interface List {
 export class SimRedis {
   readonly lists = new Map<string, List>();
   isReachable = true;
+  /** If true, the commands stay in the source's output buffer. */
+  isStalled = false;
   fullSyncs = 0;
   partialSyncs = 0;
   #stream = '';
@@ -39,9 +43,7 @@ export class SimRedis {
       this.lists.delete(key);
       this.#log('DEL', key);
     } else if (list === undefined || choice < 5) {
-      const item = `item ${this.offset}`;
-      this.#push(key, item);
-      this.#log('RPUSH', key, item);
+      this.push(key);
     } else if (choice === 5 && list.items.length > 1) {
       const target = random.pick(sourceKeys);
       this.#push(target, list.items.shift() ?? '');
@@ -50,6 +52,12 @@ export class SimRedis {
       list.expireAtMs = Math.floor(nowMs) + random.between(500, 3000);
       this.#log('PEXPIREAT', key, `${list.expireAtMs}`);
     } else this.persist(key);
+  }
+
+  push(key: string): void {
+    const item = `item ${this.offset}`;
+    this.#push(key, item);
+    this.#log('RPUSH', key, item);
   }
 
   persist(key: string): void {
@@ -69,6 +77,7 @@ export class SimRedis {
         for (const { args } of requests.take(bytes)) {
           const [name, option, from] = args.map(String);
           if (option === 'capa') output += '+OK\r\n';
+          if (name === 'INFO') output += this.#info();
           if (name !== 'PSYNC') continue;
           const isPartial = Number(from) > this.#backlogStart;
           this[isPartial ? 'partialSyncs' : 'fullSyncs'] += 1;
@@ -83,7 +92,9 @@ export class SimRedis {
           if (isClosed) throw new SourceError('the connection is closed');
           // Short reads split commands.
           const commands =
-            sentOffset === undefined ? '' : this.#stream.slice(sentOffset, sentOffset + 100);
+            sentOffset === undefined || this.isStalled
+              ? ''
+              : this.#stream.slice(sentOffset, sentOffset + 100);
           if (sentOffset !== undefined) sentOffset += commands.length;
           const bytes = Buffer.from(output + commands, 'latin1');
           output = '';
@@ -96,6 +107,11 @@ export class SimRedis {
     };
   }
 
+  #info(): string {
+    const text = `master_replid:${replicationId}\r\nmaster_repl_offset:${this.offset}\r\n`;
+    return `$${text.length}\r\n${text}\r\n`;
+  }
+
   #snapshot(): string {
     const writer = new DumpFileWriter();
     const parts = [writer.header('source', 0)];
@@ -104,7 +120,7 @@ export class SimRedis {
       parts.push(writer.key({ db: 0, key: Buffer.from(key), expireAtMs, dump }));
     }
     const file = Buffer.concat([...parts, writer.end()]).toString('latin1');
-    return `+FULLRESYNC ${'f'.repeat(40)} ${this.offset}\r\n\n$${file.length}\r\n${file}`;
+    return `+FULLRESYNC ${replicationId} ${this.offset}\r\n\n$${file.length}\r\n${file}`;
   }
 
   #push(key: string, item: string): void {

@@ -293,6 +293,7 @@ export class FakeNode {
         pubsub: this.pubsub,
       },
       memory: {
+        dataSize: { usedBytes: 0, limitBytes: 0, evicts: false, evictedKeys: 0 },
         isActive: false,
         isTight: false,
         isPressed: false,

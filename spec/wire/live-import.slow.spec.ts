@@ -26,7 +26,7 @@ function useImport(nodes: number) {
   afterEach(async () => {
     for (const cleanup of cleanups.reverse()) await cleanup();
     cleanups = [];
-    await node().replicaof('NO', 'ONE');
+    await node().call('DYN.REPLICAOF', 'NO', 'ONE', 'FORCE');
     await node().flushall();
     await node().function('FLUSH');
   });
@@ -210,6 +210,22 @@ describeIfInstalled('redis-server', 'importing from Redis', () => {
     await node().call('CONFIG', 'SET', ...tls.map((word) => word.replace(/^--/, '')));
     expect((await tool('import', '--follow', url)).stdout).to.include('is following');
     await verify();
+    expect(await node().replicaof('NO', 'ONE')).to.equal('OK');
+  });
+
+  it('shows the projected size, and ends only when the data fits', async () => {
+    const { source, url } = await startSource();
+    await fillSource(source, keys);
+    await node().config('SET', 'maxmemory', '10kb');
+    try {
+      expect((await tool('import', '--follow', url)).stdout).to.match(/\d+% of its maxmemory/);
+      expect(await errorOf(node().replicaof('NO', 'ONE'))).to.include('more than its maxmemory');
+    } finally {
+      await node().config('SET', 'maxmemory', 0);
+    }
+    await source.set('last', 'write');
+    await node().replicaof('NO', 'ONE');
+    expect(await node().getdel('last')).to.equal('write');
   });
 
   it('stops at an unsupported command, and can be started again', async () => {

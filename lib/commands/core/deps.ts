@@ -21,6 +21,7 @@ import type { SlotMap } from '../../model/ring/slot-map.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
 import type { MemoryLimit } from '../../replication/eviction/memory-limit.ts';
+import type { DataSize } from '../../replication/eviction/policy.ts';
 import type { KeyWaits } from '../../replication/transactions/key-waits.ts';
 import type { ScriptExchange } from '../../replication/transactions/script-exchange.ts';
 import type { TransactionManager } from '../../replication/transactions/transaction.ts';
@@ -251,14 +252,26 @@ export interface ImportRequest {
   readonly password: string;
 }
 
+/**
+ * What the end of an import may overlook: nothing (`safe`), that the source cannot be reached
+ * (`source-stopped`), or anything (`force`).
+ */
+export type EndMode = 'safe' | 'source-stopped' | 'force';
+
+export interface MemberSize extends DataSize {
+  readonly name: string;
+}
+
 /** The ring's live import (commands/import/). */
 export interface ImportDeps {
   readonly isActive: boolean;
   /** The progress of this node's latest DYN.LOAD. */
   fileProgress: LoadProgress;
   follow(request: ImportRequest): Promise<'started' | 'unchanged'>;
-  /** Resolves once the ring accepts writes. */
-  end(): Promise<void>;
+  /** Resolves once the ring accepts writes. Rejects if that could lose data, unless `mode` allows it. */
+  end(mode: EndMode): Promise<void>;
+  /** Asks all members for the size of their data. */
+  memberSizes(): Promise<readonly MemberSize[]>;
   /** Fields that extend or replace those of a master in INFO replication. */
   infoFields(): InfoFields;
   /** The reply of ROLE while an import is active. */
@@ -276,6 +289,7 @@ export interface CommandDeps {
   readonly health: HealthDeps;
   readonly memory: Pick<
     MemoryLimit,
+    | 'dataSize'
     | 'isActive'
     | 'isPressed'
     | 'isTight'

@@ -42,6 +42,7 @@ export async function runInternalBatch(
 ): Promise<Reply> {
   const call = withNewSession(parent, db);
   const queue = commands.map((args) => lookUp(call, args));
+  if (call.deps.memory.isActive) await awaitRoom(call, queue);
   for (const command of queue) {
     const refusal = noRoomError(call, command);
     if (refusal !== undefined) return refusal;
@@ -63,6 +64,7 @@ export async function runInternalBatch(
 export async function runInternal(parent: CommandContext, db: number, args: Args): Promise<Reply> {
   const call = withNewSession(parent, db);
   const command = lookUp(call, args);
+  if (call.deps.memory.isActive) await awaitRoom(call, [command]);
   return noRoomError(call, command) ?? command.entry.run(call, args);
 }
 
@@ -70,6 +72,12 @@ function lookUp({ commands }: CommandContext, args: Args): QueuedCommand {
   const entry = commands.find(args);
   assert(entry !== undefined, 'an internal command must be in the command table');
   return { entry, args };
+}
+
+/** Like a client's writes, those of a load must not outrun eviction. */
+async function awaitRoom({ deps }: CommandContext, queue: readonly QueuedCommand[]): Promise<void> {
+  const keys = queue.flatMap(({ entry, args }) => (entry.addsData ? entry.keysOf(args) : []));
+  if (keys.length > 0) await deps.memory.hasRoom(keys);
 }
 
 function noRoomError(

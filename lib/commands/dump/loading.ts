@@ -8,6 +8,7 @@ import { toErrorReply } from '../protocol/errors.ts';
 import { replayAof } from './aof-replay.ts';
 import type { AofSupport } from './aof-support.ts';
 import { flushDataset } from './dataset.ts';
+import { EvictionWatch } from './eviction-watch.ts';
 import { createInternalContext } from './internal-context.ts';
 import { checkDump, KeyLoader } from './key-loader.ts';
 import type { Source } from './source-reader.ts';
@@ -20,16 +21,18 @@ interface LoadOptions {
   readonly replaces: boolean;
   readonly flushes: boolean;
   readonly skipsUnsupported: boolean;
+  readonly mayEvict: boolean;
 }
 
 function readOptions(args: readonly Buffer[]): LoadOptions {
   const options = new OptionReader(args, 1);
   let choice: LoadOptions['choice'] = 'newest';
-  let [replaces, flushes, skipsUnsupported] = [false, false, false];
+  let [replaces, flushes, skipsUnsupported, mayEvict] = [false, false, false, false];
   while (!options.done) {
     if (options.take('replace')) replaces = true;
     else if (options.take('flush')) flushes = true;
     else if (options.take('skipunsupported')) skipsUnsupported = true;
+    else if (options.take('evict')) mayEvict = true;
     else if (choice !== 'newest') options.reject();
     else if (options.take('rdb')) choice = 'rdb';
     else if (options.take('aof')) choice = 'aof';
@@ -37,7 +40,7 @@ function readOptions(args: readonly Buffer[]): LoadOptions {
     else if (options.take('file')) choice = { path: options.value().toString() };
     else options.reject();
   }
-  return { choice, replaces, flushes, skipsUnsupported };
+  return { choice, replaces, flushes, skipsUnsupported, mayEvict };
 }
 
 /** Returns the number of keys stored. */
@@ -89,10 +92,14 @@ async function loadSource(
     progress.totalKeys = summary.keys;
     if (options.flushes) await flushDataset(call);
     const loader = new KeyLoader(call, { name: 'DYN.LOAD', replaces: options.replaces, progress });
-    await loader.load(parts()).catch((error: unknown) => {
+    const watch = options.mayEvict ? undefined : await EvictionWatch.start(deps);
+    try {
+      await loader.load(watch?.during(parts()) ?? parts());
+      await watch?.check();
+    } catch (error) {
       const reason = error instanceof LoadError ? `ERR ${error.message}` : toErrorReply(error).text;
       throw new RedisError(`${reason} (${loader.stored} keys were loaded: try again)`);
-    });
+    }
     return loader.stored;
   };
   const splitsValues = deps.cluster.members.allSupport('piecewise-values');
@@ -106,7 +113,7 @@ export const loadCommand: Command = {
   arity: -1,
   flags: ['write', 'denyoom', 'admin', 'noscript', 'no_multi'],
   summary: 'Import a Redis dump or append-only file',
-  syntax: '[RDB | AOF | FILE path | UPLOAD] [REPLACE] [FLUSH] [SKIPUNSUPPORTED]',
+  syntax: '[RDB | AOF | FILE path | UPLOAD] [REPLACE] [FLUSH] [SKIPUNSUPPORTED] [EVICT]',
   handler: load,
 };
 

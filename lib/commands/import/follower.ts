@@ -5,11 +5,12 @@
  */
 
 import { noop } from '../../base/maybe-promise.ts';
-import { waitAtMost } from '../../base/runtime/interfaces.ts';
+import { sleepFor, waitAtMost } from '../../base/runtime/interfaces.ts';
 import { isTransientError } from '../../cluster/transport/transport.ts';
 import type { CommandContext } from '../core/command.ts';
 import { TemporaryFile } from '../dump/temporary-file.ts';
 import { type AppliedPosition, Applier, type ImportAuthority } from './applier.ts';
+import type { Risk } from './cutover.ts';
 import { ImportCancelled, UncertainWrite } from './import-errors.ts';
 import { type Checkpoint, type ImportProgress, initialProgress } from './import-state.ts';
 import type { Credentials, SourceLink, StreamPosition } from './source-link.ts';
@@ -28,6 +29,8 @@ const reconnectDelayMs = 500;
 /** Each snapshot costs the source a fork, so repeated attempts back off up to this delay. */
 const maxSnapshotDelayMs = 60_000;
 const drainGraceMs = 10_000;
+const catchUpMs = 10_000;
+const catchUpPollMs = 10;
 
 export class Follower {
   readonly #deps: FollowerDeps;
@@ -91,6 +94,46 @@ export class Follower {
     await this.#stopApplier();
     const position = this.#applier?.position;
     return position && this.#received && { ...this.#received, ...position };
+  }
+
+  /**
+   * Waits briefly until the ring has applied everything that the source has executed so far. The link
+   * alone cannot tell, because it can be silent for `repl-timeout` before it counts as down.
+   */
+  async catchUp(): Promise<readonly Risk[]> {
+    const { clock, timers } = this.#node.system;
+    const risks: Risk[] = [];
+    let end: StreamPosition | undefined;
+    if (this.#progress.status === 'streaming') {
+      try {
+        end = await this.#askForEndOfStream();
+      } catch (error) {
+        const text = `the source does not report its offset (${(error as Error).message})`;
+        risks.push({ text, isUnreachableSource: true });
+      }
+    }
+    if (end !== undefined && end.replicationId !== this.#received?.replicationId)
+      return [{ text: 'the source has restarted or failed over since the ring connected to it' }];
+    const target = end?.offset ?? this.#received?.offset ?? 0;
+    const deadlineMs = clock.monotonicMs() + catchUpMs;
+    for (;;) {
+      const offset = this.#needsSnapshot ? undefined : this.#applier?.offset;
+      if (offset === undefined) return [{ text: 'the snapshot has not been loaded' }];
+      if (offset >= target) return risks;
+      if (this.#isStopping || clock.monotonicMs() > deadlineMs)
+        return [...risks, { text: `the ring is ${target - offset} bytes behind the source` }];
+      await sleepFor(timers, catchUpPollMs);
+    }
+  }
+
+  async #askForEndOfStream(): Promise<StreamPosition | undefined> {
+    const link = this.#deps.connect();
+    try {
+      await link.handshake(this.#deps.credentials());
+      return await link.readEndOfStream();
+    } finally {
+      link.close();
+    }
   }
 
   /** Applies all commands received and stops. Returns why the ring lacks data, if it is known to. */

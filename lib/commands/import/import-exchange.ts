@@ -1,11 +1,13 @@
 /**
  * Replicates the import record. A request and its reply each carry the sender's record, and the
- * receiver durably keeps the newer one.
+ * receiver durably keeps the newer one. They also carry the size of the sender's data.
  */
 
 import { RedisError } from '../../base/errors.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import { isTransientError, type Transport } from '../../cluster/transport/transport.ts';
+import type { DataSize } from '../../replication/eviction/policy.ts';
+import type { MemberSize } from '../core/deps.ts';
 import { decodeImportMessage, encodeImportState, type ImportMessage } from './import-state.ts';
 
 const importStateKind = 91;
@@ -28,13 +30,15 @@ interface ImportEndpoint {
 export class ImportExchange {
   readonly #peers: ImportPeers;
   readonly #endpoint: ImportEndpoint;
+  /** The size that each member has last reported, by node ID. */
+  readonly #sizes = new Map<string, DataSize>();
 
   constructor(peers: ImportPeers, endpoint: ImportEndpoint) {
     this.#peers = peers;
     this.#endpoint = endpoint;
     peers.transport.handle(importStateKind, async ({ from, body }) => {
       if (!this.#isMember(from)) throw new RedisError('ERR the node is not a member of the ring');
-      await endpoint.receive(decodeImportMessage(body));
+      await this.#receive(from, body);
       return encodeImportState(endpoint.message());
     });
   }
@@ -53,9 +57,30 @@ export class ImportExchange {
     return this.#isMember(id) && !ring.isDown(ring.numberOf(id) ?? -1);
   }
 
-  /** Exchanges records with all members. Returns the fraction that answered, including this node. */
-  async run(requestsEnd = false): Promise<number> {
-    const body = encodeImportState({ ...this.#endpoint.message(), requestsEnd });
+  /**
+   * Returns the latest known size of each member. One that is down has yet to catch up, and one on
+   * version 0.3.0 reports nothing. They are assumed to hold as much as the largest, and to have this
+   * node's limit unless they have reported another.
+   */
+  sizes(own: DataSize): readonly MemberSize[] {
+    const { ring } = this.#peers;
+    const reportOf = (member: number): DataSize | undefined =>
+      member === ring.self ? own : this.#sizes.get(ring.idOf(member));
+    const largest = Math.max(0, ...ring.retained.map((member) => reportOf(member)?.usedBytes ?? 0));
+    return ring.retained.map((member) => {
+      const report = reportOf(member);
+      const usedBytes = report === undefined || ring.isDown(member) ? largest : report.usedBytes;
+      return { ...(report ?? own), usedBytes, name: ring.nameOf(member) };
+    });
+  }
+
+  /**
+   * Exchanges records with all members, and with `end` asks the importer to end the import. Returns
+   * the fraction that answered, including this node.
+   */
+  async run(end?: ImportMessage['end']): Promise<number> {
+    const requestsEnd = end !== undefined;
+    const body = encodeImportState({ ...this.#endpoint.message(), requestsEnd, end });
     const answers = await Promise.all(
       this.#peers.ring.retained.map((member) => this.#ask(member, body)),
     );
@@ -67,13 +92,20 @@ export class ImportExchange {
     if (member === ring.self) return true;
     if (ring.isDown(member) || !ring.supports(member, 'operator-tools')) return false;
     try {
-      const reply = transport.call(ring.idOf(member), importStateKind, body, timeoutMs);
-      await this.#endpoint.receive(await reply.then(decodeImportMessage));
+      const id = ring.idOf(member);
+      const reply = transport.call(id, importStateKind, body, timeoutMs);
+      await reply.then((bytes) => this.#receive(id, bytes));
       return true;
     } catch (error) {
       if (!isTransientError(error)) throw error;
       return false;
     }
+  }
+
+  #receive(from: string, body: Buffer): Promise<void> {
+    const message = decodeImportMessage(body);
+    if (message.size !== undefined) this.#sizes.set(from, message.size);
+    return this.#endpoint.receive(message);
   }
 
   #isMember(id: string): boolean {

@@ -2,7 +2,7 @@
 
 import type { ImportReport } from '../../cluster/status/ring-report.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
-import type { InfoFields } from '../core/deps.ts';
+import type { InfoFields, MemberSize } from '../core/deps.ts';
 import type { ImportProgress, ImportRecord } from './import-state.ts';
 
 export interface ImportView {
@@ -10,6 +10,8 @@ export interface ImportView {
   readonly progress: ImportProgress;
   readonly importerName: string;
   readonly nowMs: number;
+  /** The member that is closest to its `maxmemory`. */
+  readonly fullest: MemberSize | undefined;
 }
 
 function statusOf({ record, progress }: ImportView): string {
@@ -42,7 +44,7 @@ export function replicaRole(view: ImportView): Reply {
 
 export function importInfoFields(view: ImportView): InfoFields {
   const { record, progress } = view;
-  const error = record.failure || (record.isActive ? progress.error : '');
+  const error = record.failure || (record.isActive ? progress.error : (record.caveat ?? ''));
   const status: InfoFields = [
     ['import_status', statusOf(view)],
     // Clients parse a value with both "," and "=" as a map.
@@ -59,7 +61,18 @@ export function importInfoFields(view: ImportView): InfoFields {
     ['import_lag_ms', progress.lagMs],
     ['import_full_syncs', progress.fullSyncs],
     ['import_partial_syncs', progress.partialSyncs],
+    ['import_projected_bytes', projectedBytes(view)],
+    ['import_maxmemory', view.fullest?.limitBytes ?? 0],
   ];
+}
+
+/** Extrapolates the size of the fullest member from the keys that have been loaded. */
+function projectedBytes({ fullest, progress }: ImportView): number {
+  const { status, totalKeys, processedKeys } = progress;
+  const usedBytes = fullest?.usedBytes ?? 0;
+  if (status === 'downloading') return 0;
+  if (status !== 'loading') return usedBytes;
+  return processedKeys === 0 ? 0 : Math.round((usedBytes * totalKeys) / processedKeys);
 }
 
 function replicaFields(view: ImportView): InfoFields {

@@ -3,9 +3,13 @@
  *
  *   `SavedImport`     the `import-state` file
  *   `ImportMessage`   the request and the reply of peer message 91
+ *
+ * Readers ignore unknown fields. Version 0.3.0 knows none of the optional ones except `checkpoint` and
+ * `progress`.
  */
 
 import { CodecError } from '../../base/byte-reader.ts';
+import type { DataSize } from '../../replication/eviction/policy.ts';
 import type { ImportRequest } from '../core/deps.ts';
 
 /** The part that all members store. They keep the version that `supersedes` the others. */
@@ -24,6 +28,8 @@ export interface ImportRecord {
   readonly ownsData: boolean;
   /** Why the import has failed or was ended incomplete. Otherwise empty. */
   readonly failure: string;
+  /** What an operator has vouched for when ending the import. */
+  readonly caveat?: string | undefined;
 }
 
 export const noImport: ImportRecord = {
@@ -115,6 +121,11 @@ export interface ImportMessage {
   readonly requestsEnd: boolean;
   /** Sent by the importing node. */
   readonly progress?: ImportProgress | undefined;
+  /** Accompanies `requestsEnd`. The request is repeated with the same ID until it is answered. */
+  readonly end?: { readonly id: number; readonly mode: string } | undefined;
+  /** The importing node's error for the latest request that did not end the import. */
+  readonly refusal?: { readonly id: number; readonly error: string } | undefined;
+  readonly size?: DataSize | undefined;
 }
 
 const version = 1;
@@ -125,20 +136,36 @@ export function encodeImportState(state: SavedImport | ImportMessage): Buffer {
 
 export function decodeSavedImport(bytes: Buffer): SavedImport {
   const found = parse(bytes);
-  const saved = conform(found, { ring: '', record: noImport, options: defaultOptions });
-  if (!('checkpoint' in found)) return saved;
   return {
-    ...saved,
-    checkpoint: conform(found.checkpoint, { replicationId: '', offset: 0, db: 0 }),
+    ...conform(found, { ring: '', record: noImport, options: defaultOptions }),
+    record: recordIn(found),
+    ...optional(found, { checkpoint: { replicationId: '', offset: 0, db: 0 } }),
   };
 }
 
 export function decodeImportMessage(bytes: Buffer): ImportMessage {
   const found = parse(bytes);
-  const message = conform(found, { record: noImport, requestsEnd: false });
-  return 'progress' in found
-    ? { ...message, progress: conform(found.progress, initialProgress) }
-    : message;
+  return {
+    record: recordIn(found),
+    ...conform(found, { requestsEnd: false }),
+    ...optional(found, {
+      progress: initialProgress,
+      end: { id: 0, mode: '' },
+      refusal: { id: 0, error: '' },
+      size: { usedBytes: 0, limitBytes: 0, evicts: false, evictedKeys: 0 },
+    }),
+  };
+}
+
+function recordIn(found: object): ImportRecord {
+  const { record } = conform(found, { record: noImport });
+  return { ...record, ...optional((found as { record: object }).record, { caveat: '' }) };
+}
+
+/** Like `conform`, but skips the fields that `value` lacks. */
+function optional<T extends object>(value: object, example: T): Partial<T> {
+  const present = Object.entries(example).filter(([name]) => name in value);
+  return conform(value, Object.fromEntries(present)) as Partial<T>;
 }
 
 function parse(bytes: Buffer): object {

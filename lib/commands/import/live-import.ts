@@ -4,6 +4,9 @@
  * The importer writes only after a majority has confirmed that its import is active, and ending an
  * import takes half of the members. An importer that was down or cut off during the cutover thus
  * cannot overwrite or erase what clients have written since (rule: import authority).
+ *
+ * The node that is asked to end the import checks what it can, and passes the request to the importer,
+ * which also compares the ring with the source (rule: complete import).
  */
 
 import { assert } from '../../base/assert.ts';
@@ -14,10 +17,18 @@ import type { ImportReport } from '../../cluster/status/ring-report.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
 import { soleWriterPolicy } from '../../replication/coordinator/common/quorum-policy.ts';
 import type { CommandContext } from '../core/command.ts';
-import type { ImportDeps, ImportRequest, InfoFields, LoadProgress } from '../core/deps.ts';
+import type {
+  EndMode,
+  ImportDeps,
+  ImportRequest,
+  InfoFields,
+  LoadProgress,
+  MemberSize,
+} from '../core/deps.ts';
 import { flushDataset, isDatasetEmpty } from '../dump/dataset.ts';
 import { createInternalContext } from '../dump/internal-context.ts';
 import { removeTemporaryFiles } from '../dump/temporary-file.ts';
+import { acceptRisks, fullestMember, type Risk, risksOfProgress, risksOfSizes } from './cutover.ts';
 import { Follower } from './follower.ts';
 import { ImportCancelled, ImportFailure } from './import-errors.ts';
 import { ImportExchange, type ImportPeers } from './import-exchange.ts';
@@ -43,6 +54,8 @@ const endPollMs = 20;
 /** How long REPLICAOF NO ONE waits for an importer that is up but does not answer. */
 const maxImporterSilenceMs = 10_000;
 
+const importerDown: Risk = { text: 'the importing node is down, so the ring may lack data' };
+
 const notEmpty =
   'the ring is not empty; to erase its keys and functions, use DYN.REPLICAOF host port FLUSH';
 const unblocked = new ErrorReply(
@@ -60,6 +73,8 @@ export class LiveImport implements ImportDeps {
   #halted: Promise<unknown> = Promise.resolve();
   /** The last progress that the importer has reported. */
   #reported = { progress: initialProgress, atMs: 0 };
+  /** The answer to a request to end the import, which the importer sends and the others receive. */
+  #refusal: ImportMessage['refusal'];
   #timer: Timer | undefined;
   #lastOperation: Promise<unknown> = Promise.resolve();
   #pendingOperations = 0;
@@ -73,6 +88,8 @@ export class LiveImport implements ImportDeps {
         record: this.#record,
         requestsEnd: false,
         progress: this.#isImporter ? this.#progress : undefined,
+        refusal: this.#isImporter ? this.#refusal : undefined,
+        size: this.#context?.deps.memory.dataSize,
       }),
       receive: (message) => this.#receive(message),
     });
@@ -140,20 +157,32 @@ export class LiveImport implements ImportDeps {
     });
   }
 
-  end(): Promise<void> {
+  end(mode: EndMode): Promise<void> {
     return this.#serialize(async () => {
       if (!this.isActive) return;
-      if ((await this.#exchange.run()) < 0.5)
-        throw new RedisError('UNAVAILABLE ending the import needs half of the members to be up');
-      const failure = await (this.#isImporter ? this.#finishHere() : this.#awaitImporter());
+      await this.#requireHalf();
+      if (!this.isActive) return;
+      const risks = await (this.#isImporter ? this.#finishHere(mode) : this.#askImporter(mode));
       if (this.#isStopped) throw new RedisError('ERR the server is shutting down');
-      if (this.isActive)
-        this.#change({ isActive: false, failure: this.#record.failure || failure });
+      const signs = acceptRisks(risks, mode);
+      // An importer on version 0.3.0 ends the import without recording any risk.
+      if (this.isActive || (risks.length > 0 && this.#record.failure === ''))
+        this.#change({ isActive: false, ...signs });
       if ((await this.#publish()) < 0.5)
         throw new RedisError(
           'UNCERTAIN fewer than half of the members have stored the end of the import',
         );
     });
+  }
+
+  async memberSizes(): Promise<readonly MemberSize[]> {
+    await this.#exchange.run();
+    return this.#sizes();
+  }
+
+  async #requireHalf(): Promise<void> {
+    if ((await this.#exchange.run()) < 0.5)
+      throw new RedisError('UNAVAILABLE ending the import needs half of the members to be up');
   }
 
   get #record(): ImportRecord {
@@ -181,7 +210,12 @@ export class LiveImport implements ImportDeps {
     const record = this.#record;
     const importerName = this.#exchange.nameOf(record.importer);
     const nowMs = this.#context?.deps.system.clock.wallMs() ?? 0;
-    return { record, progress: this.#progress, importerName, nowMs };
+    const fullest = this.isActive && this.#context ? fullestMember(this.#sizes()) : undefined;
+    return { record, progress: this.#progress, importerName, nowMs, fullest };
+  }
+
+  #sizes(): readonly MemberSize[] {
+    return this.#exchange.sizes(this.#call.deps.memory.dataSize);
   }
 
   #serialize<T>(operation: () => Promise<T>): Promise<T> {
@@ -306,32 +340,82 @@ export class LiveImport implements ImportDeps {
     if (mayErase) await flushDataset(call);
   }
 
-  /** This and the next method return why the ring may lack data, or an empty string. */
-  async #finishHere(): Promise<string> {
-    if (this.#follower === undefined) return 'the import was ended before it had resumed';
-    return (await this.#follower.finish()) ?? '';
+  #knownRisks(): readonly Risk[] {
+    const isImporterUp = this.#isImporter || this.#exchange.isUp(this.#record.importer);
+    return [
+      ...(isImporterUp ? risksOfProgress(this.#record, this.#progress) : [importerDown]),
+      ...risksOfSizes(this.#sizes()),
+    ];
   }
 
-  async #awaitImporter(): Promise<string> {
-    const { clock, timers } = this.#call.deps.system;
+  /**
+   * This and the next method return the risks that remain once the importer has stopped. They throw as
+   * early as possible, so that a refused request leaves the import running.
+   */
+  async #finishHere(mode: EndMode): Promise<readonly Risk[]> {
+    acceptRisks(this.#knownRisks(), mode);
+    const follower = this.#follower;
+    const behind = this.#record.failure === '' ? await follower?.catchUp() : [];
+    // The members have grown meanwhile.
+    await this.#requireHalf();
+    if (!this.isActive) return [];
+    const risks = [...this.#knownRisks(), ...(behind ?? [])];
+    acceptRisks(risks, mode);
+    const failure = await follower?.finish();
+    if (failure === undefined) return risks;
+    // If the request is refused after all, the import starts over.
+    if (this.#follower === follower) this.#follower = undefined;
+    return mode === 'force' && risks.length > 0 ? risks : [...risks, { text: failure }];
+  }
+
+  async #askImporter(mode: EndMode): Promise<readonly Risk[]> {
+    const { clock, timers, random } = this.#call.deps.system;
     const startedAtMs = clock.monotonicMs();
-    while (this.isActive && !this.#isStopped && this.#exchange.isUp(this.#record.importer)) {
-      if (clock.monotonicMs() > Math.max(startedAtMs, this.#reported.atMs) + maxImporterSilenceMs)
-        break;
-      await this.#exchange.run(true);
+    const isSilent = (): boolean =>
+      !this.#exchange.isUp(this.#record.importer) ||
+      clock.monotonicMs() > Math.max(startedAtMs, this.#reported.atMs) + maxImporterSilenceMs;
+    const risks = this.#knownRisks();
+    acceptRisks(risks, mode);
+    const id = 1 + random.u48();
+    while (this.isActive && !this.#isStopped && !isSilent()) {
+      await this.#exchange.run({ id, mode });
+      if (this.#refusal?.id === id) throw new RedisError(this.#refusal.error);
       await sleepFor(timers, endPollMs);
     }
-    return 'the import was ended while the importing node was down';
+    if (!this.isActive) return risks;
+    if (mode === 'force') return [...risks, importerDown];
+    throw new RedisError(
+      'UNCERTAIN the importing node stopped answering, and may still end the import; check import_status',
+    );
   }
 
-  async #receive({ record, progress, requestsEnd }: ImportMessage): Promise<void> {
+  async #receive(message: ImportMessage): Promise<void> {
+    const { record, progress, refusal, requestsEnd } = message;
     this.#adopt(record);
     if (this.#context !== undefined && record.startedAtMs === this.#record.startedAtMs) {
-      if (progress !== undefined && record.importer === this.#record.importer)
+      if (progress !== undefined && record.importer === this.#record.importer) {
         this.#reported = { progress, atMs: this.#call.deps.system.clock.monotonicMs() };
-      if (requestsEnd && this.#isImporter && this.#pendingOperations === 0) this.end().catch(noop);
+        this.#refusal = refusal;
+      }
+      if (requestsEnd && this.#isImporter && this.#pendingOperations === 0)
+        this.#endForPeer(message.end);
     }
     await this.#store.sync();
+  }
+
+  /** Version 0.3.0 sends no request ID and understands no refusal, so it waits until the end is safe. */
+  #endForPeer(request: ImportMessage['end']): void {
+    if (request !== undefined && request.id === this.#refusal?.id) return;
+    const { id = 0, mode = 'safe' } = request ?? {};
+    this.end(mode === 'force' || mode === 'source-stopped' ? mode : 'safe').catch(
+      ({ message }: Error) => {
+        if (id === 0 && message !== this.#refusal?.error)
+          this.#call.deps.system.log.warning('a member waits to end the import', {
+            error: message,
+          });
+        this.#refusal = { id, error: message };
+      },
+    );
   }
 
   #change(change: Partial<ImportRecord>): void {

@@ -4,14 +4,17 @@ import { RedisError } from '../../base/errors.ts';
 import { decodeLossless } from '../../base/lossless-utf8.ts';
 import { ok, SimpleString } from '../../redis/resp/reply.ts';
 import type { Command, Handler } from '../core/command.ts';
+import type { EndMode } from '../core/deps.ts';
 import { argument, isKeyword, OptionReader, parseIntegerInRange } from '../protocol/arguments.ts';
 import { defaultOptions, type ImportOptions } from './import-state.ts';
 
 const alreadyConnected = new SimpleString('OK Already connected to specified master');
 
 const replicaOf: Handler = ({ deps: { imports } }, args) => {
-  if (args.length === 3 && isKeyword(args[1], 'no') && isKeyword(args[2], 'one'))
-    return imports?.end().then(() => ok) ?? ok;
+  if (isKeyword(args[1], 'no') && isKeyword(args[2], 'one')) {
+    const mode = readEndMode(args);
+    return imports?.end(mode).then(() => ok) ?? ok;
+  }
   const port = parseIntegerInRange(argument(args, 2), 1, 65_535, 'ERR Invalid master port');
   const host = argument(args, 1)
     .toString('latin1', 0, 300)
@@ -22,6 +25,15 @@ const replicaOf: Handler = ({ deps: { imports } }, args) => {
   if (imports === undefined) throw new RedisError('ERR this node cannot connect to other servers');
   return imports.follow(request).then((outcome) => (outcome === 'started' ? ok : alreadyConnected));
 };
+
+function readEndMode(args: readonly Buffer[]): EndMode {
+  const reader = new OptionReader(args, 3);
+  let mode: EndMode = 'safe';
+  if (reader.take('force')) mode = 'force';
+  else if (reader.take('sourcestopped')) mode = 'source-stopped';
+  if (!reader.done) reader.reject();
+  return mode;
+}
 
 function readOptions(args: readonly Buffer[]): ImportOptions {
   const reader = new OptionReader(args, 3);
@@ -56,7 +68,8 @@ export const replicaOfCommands: readonly Command[] = [
     name: 'dyn.replicaof',
     since: '0.3.0',
     arity: -3,
-    summary: 'Make the ring follow a Redis server, with options',
-    syntax: 'host port [FLUSH] [TLS] [AUTH password | AUTH2 username password]',
+    summary: 'Make the ring follow a Redis server, or stop following it, with options',
+    syntax:
+      'host port [FLUSH] [TLS] [AUTH password | AUTH2 username password] [SOURCESTOPPED | FORCE]',
   },
 ];

@@ -60,6 +60,17 @@ export class SourceLink {
     if (!/^(\+|-ERR)/.test(reply)) throw unexpected(reply);
   }
 
+  /** Returns the end of the source's stream, or undefined if it refuses INFO. */
+  async readEndOfStream(): Promise<StreamPosition | undefined> {
+    const size = /^\$(\d{1,6})$/.exec(await this.#call('INFO', 'replication'))?.[1];
+    let text = '';
+    while (text.length < Number(size))
+      text += (await this.read(handshakeTimeoutMs)).toString('latin1');
+    const replicationId = /^master_replid:(\w+)/m.exec(text)?.[1];
+    const offset = /^master_repl_offset:(\d{1,15})/m.exec(text)?.[1];
+    return replicationId && offset ? { replicationId, offset: Number(offset) } : undefined;
+  }
+
   /** Requests a snapshot without the command stream. Continue with `readSnapshot`. */
   async requestSnapshot(): Promise<void> {
     await this.#call('REPLCONF', 'rdb-only', '1');

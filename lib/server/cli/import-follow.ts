@@ -1,6 +1,7 @@
 /** `redynamo import --follow`: starts a live import and waits until it has caught up. */
 
 import { encodeLossless } from '../../base/lossless-utf8.ts';
+import { formatHumanSize } from '../../base/units.ts';
 import type { Argument, Connection } from './connection.ts';
 import { type Endpoint, formatEndpoint } from './endpoint.ts';
 import { ToolError } from './errors.ts';
@@ -26,10 +27,28 @@ export async function follow(
   tool.unfinished = 'the import continues; end it with REPLICAOF NO ONE';
   const info = await waitUntilCaughtUp(tool, ring);
   const address = formatEndpoint(source);
+  const { projectedBytes, maxmemory } = sizesIn(info);
+  const lines = [`The ring is following ${address}. It is read-only until REPLICAOF NO ONE.`];
+  if (maxmemory > 0 && projectedBytes > maxmemory)
+    lines.push(`Raise maxmemory before you end the import: ${describeSize(info)}.`);
+  const snapshotKeys = Number(info.get('import_total_keys'));
+  return { json: { following: address, snapshotKeys, projectedBytes, maxmemory }, lines };
+}
+
+/** Version 0.3.0 reports neither. */
+function sizesIn(info: ReadonlyMap<string, string>): { projectedBytes: number; maxmemory: number } {
   return {
-    json: { following: address, snapshotKeys: Number(info.get('import_total_keys')) },
-    lines: [`The ring is following ${address}. It is read-only until REPLICAOF NO ONE.`],
+    projectedBytes: Number(info.get('import_projected_bytes') ?? 0),
+    maxmemory: Number(info.get('import_maxmemory') ?? 0),
   };
+}
+
+function describeSize(info: ReadonlyMap<string, string>): string {
+  const { projectedBytes, maxmemory } = sizesIn(info);
+  if (projectedBytes === 0) return '';
+  const size = `about ${formatHumanSize(projectedBytes)} on the fullest node`;
+  if (maxmemory === 0) return size;
+  return `${size}, ${Math.ceil((100 * projectedBytes) / maxmemory)}% of its maxmemory`;
 }
 
 function optionsFor({ user, password, tls }: Endpoint, flushes: boolean): readonly Argument[] {
@@ -61,7 +80,7 @@ async function waitUntilCaughtUp(
     } else {
       const [label, unit, done, total] = phase;
       if (shown?.status !== status) shown = { status, bar: tool.terminal.progress(label, unit) };
-      shown.bar.update(number(done), number(total) || undefined);
+      shown.bar.update(number(done), number(total) || undefined, describeSize(info));
     }
     await tool.sleep(pollMs);
   }

@@ -18,6 +18,7 @@ interface ImportFlags extends SourceFlags {
   readonly flush?: boolean;
   readonly follow?: boolean;
   readonly skipUnsupported?: boolean;
+  readonly evict?: boolean;
 }
 
 const pollMs = 250;
@@ -26,6 +27,7 @@ const defaults = { replyTimeout: 60 };
 
 export const importCommands: ToolCommand = (program, action) => {
   const skipping = ['--skip-unsupported', 'skip keys of unsupported types'] as const;
+  const evicting = ['--evict', 'continue if maxmemory evicts keys'] as const;
   const sourceTls = ['sourceCacert', 'sourceCert', 'sourceKey', 'sourceSni', 'sourceInsecure'];
   const following = new Option(
     '--follow',
@@ -41,13 +43,15 @@ export const importCommands: ToolCommand = (program, action) => {
     .option('--replace', 'overwrite existing keys instead of keeping them')
     .option('--flush', 'erase all existing keys and functions first')
     .option(...skipping)
-    .addOption(following.conflicts(['replace', 'skipUnsupported', ...sourceTls]));
+    .option(...evicting)
+    .addOption(following.conflicts(['replace', 'skipUnsupported', 'evict', ...sourceTls]));
   addSourceOptions(command).action(action(runImport, defaults));
   program
     .command('restore')
     .argument('<file>', 'a backup or another RDB dump')
     .description("replace the ring's data with a backup")
     .option(...skipping)
+    .option(...evicting)
     .action(
       action(
         (tool, file: string, flags: ImportFlags) =>
@@ -88,6 +92,7 @@ async function load(tool: Tool, input: ImportInput, flags: ImportFlags): Promise
   const ring = await tool.connectToRing();
   const options = await confirmOverwrite(tool, ring, flags);
   if (flags.skipUnsupported) options.push('SKIPUNSUPPORTED');
+  if (flags.evict) options.push('EVICT');
   await upload(tool, ring, input);
   const monitor = await tool.connect();
   tool.unfinished = 'the node continues to load the file';
@@ -129,6 +134,8 @@ async function showProgress(
 }
 
 function explainLoadError(error: Error): never {
-  error.message = error.message.replace('add SKIPUNSUPPORTED', 'add --skip-unsupported');
+  error.message = error.message
+    .replace('add SKIPUNSUPPORTED', 'add --skip-unsupported')
+    .replace('add EVICT', 'add --evict');
   throw error;
 }

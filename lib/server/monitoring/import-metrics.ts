@@ -12,7 +12,7 @@ function flag(name: string, help: string, field: string, value: string): Metric 
 }
 
 /** INFO has the field only during a live import. */
-function lag(name: string, help: string, field: string, divisor: number): Metric {
+function duringImport(name: string, help: string, field: string, divisor: number): Metric {
   return {
     name,
     type: 'gauge',
@@ -35,16 +35,28 @@ export const importMetrics: readonly Metric[] = [
     'import_status',
     'streaming',
   ),
-  lag(
+  duringImport(
     'import_lag_seconds',
     'Age of the oldest command that was received but not applied.',
     'import_lag_ms',
     1000,
   ),
-  lag(
+  duringImport(
     'import_lag_bytes',
     'Size of the commands that were received but not applied.',
     'import_lag_bytes',
+    1,
+  ),
+  duringImport(
+    'import_projected_bytes',
+    'Expected data size of the member that is closest to its maxmemory, once the snapshot is loaded.',
+    'import_projected_bytes',
+    1,
+  ),
+  duringImport(
+    'import_maxmemory_bytes',
+    "That member's maxmemory during a live import; 0 means none.",
+    'import_maxmemory',
     1,
   ),
   gauge('import_total_keys', 'Keys in the snapshot or file of the latest import.'),

@@ -18,6 +18,13 @@ describe('the import state', () => {
     expect(() => decodeSavedImport(Buffer.from('{"version":2}'))).to.throw('unknown version 2');
   });
 
+  it('reads and writes the caveat of an ended import', () => {
+    const ended = readFileSync(join(root, 'spec/fixtures/import-state-v1-caveat'));
+    const saved = decodeSavedImport(ended);
+    expect(saved.record.caveat).to.include('SOURCESTOPPED');
+    expect(encodeImportState(saved)).to.deep.equal(ended);
+  });
+
   it('prefers the end of an import to a concurrent takeover, but not to the next import', () => {
     const { record } = decodeSavedImport(fixture);
     const ended = { ...record, isActive: false };
