@@ -279,8 +279,7 @@ export const directives: readonly SupportedDirective[] = [
     default: '5000',
     ...integer(0, 2 ** 31 - 1),
     mutable: true,
-    summary:
-      'Script time limit in milliseconds (`0` disables it); capped at 500 in a multi-node ring.',
+    summary: 'Script time limit in milliseconds (`0` disables it).',
   },
   {
     name: 'notify-keyspace-events',
