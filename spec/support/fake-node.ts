@@ -293,9 +293,12 @@ export class FakeNode {
         pubsub: this.pubsub,
       },
       memory: {
+        dataSize: { usedBytes: 0, limitBytes: 0, evicts: false, evictedKeys: 0 },
         isActive: false,
         isTight: false,
-        whenRoom: () => undefined,
+        isPressed: false,
+        isFull: () => false,
+        hasRoom: () => true,
         trackWrite: () => {},
         record: () => {},
         flushAccesses: () => {},
