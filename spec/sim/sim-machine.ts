@@ -11,6 +11,7 @@ import { createRealSystem } from '../../lib/base/runtime/system.ts';
 import { PubSub } from '../../lib/cluster/pubsub/pubsub.ts';
 import type { Sockets } from '../../lib/cluster/transport/sockets.ts';
 import type { Transport } from '../../lib/cluster/transport/transport.ts';
+import type { BulkLimits } from '../../lib/commands/core/bulk-limits.ts';
 import { Session } from '../../lib/commands/session/session.ts';
 import type { Reply } from '../../lib/redis/resp/reply.ts';
 import { ClientRegistry } from '../../lib/server/clients/client-registry.ts';
@@ -60,6 +61,9 @@ export interface MachineOptions {
   program(): NodeRelease | undefined;
   log(text: string): void;
   readonly indexLimits?: IndexLimits | undefined;
+  /** See `NodeDeps`. */
+  readonly bulkLimits?: BulkLimits | undefined;
+  readonly reapGraceMs?: number | undefined;
   /** If set, small collections are stored inline, so the disk no longer has a row per record. */
   readonly inlineLimits?: InlineLimits | undefined;
   /** The server that REPLICAOF connects to. */
@@ -153,6 +157,8 @@ export class SimMachine {
       ...createProcessDeps(this.#clients),
       pubsub: this.pubsub,
       indexLimits: this.#options.indexLimits,
+      bulkLimits: this.#options.bulkLimits,
+      reapGraceMs: this.#options.reapGraceMs,
       connectToSource: source && (() => source.connect(system.timers)),
     });
   }

@@ -19,11 +19,10 @@ import { tinyIndexLimits } from './tiny-pages.ts';
 import { Trace } from './trace.ts';
 import { VirtualTime } from './virtual-time.ts';
 
-export interface SimRingOptions {
+export interface SimRingOptions
+  extends Pick<MachineOptions, 'bulkLimits' | 'inlineLimits' | 'reapGraceMs'> {
   /** Moves even small collections to pages, of a different size on each node. */
   readonly hasTinyPages?: boolean;
-  /** See `MachineOptions`. */
-  readonly inlineLimits?: MachineOptions['inlineLimits'];
   /** Number of initial members. A single node is started without seeds. */
   readonly nodes: number;
   /** Total number of machines. Those beyond `nodes` can be added with `join`. */
@@ -353,6 +352,8 @@ export class SimRing {
       sockets: () => this.network.sockets(host),
       source: this.#options.source,
       inlineLimits: this.#options.inlineLimits,
+      bulkLimits: this.#options.bulkLimits,
+      reapGraceMs: this.#options.reapGraceMs,
       indexLimits: this.#options.hasTinyPages
         ? tinyIndexLimits(this.time.stream(`pages ${host}`))
         : undefined,

@@ -8,6 +8,7 @@ import { emptyBytes } from '../../lib/base/bytes.ts';
 import { isPromise, type MaybePromise, noop } from '../../lib/base/maybe-promise.ts';
 import { WaitTracker } from '../../lib/base/runtime/wait-tracker.ts';
 import { PubSub } from '../../lib/cluster/pubsub/pubsub.ts';
+import { defaultBulkLimits } from '../../lib/commands/core/bulk-limits.ts';
 import type { Command } from '../../lib/commands/core/command.ts';
 import type {
   ClusterDeps,
@@ -243,6 +244,7 @@ export class FakeNode {
     return {
       system,
       settings: this.settings,
+      bulkLimits: defaultBulkLimits,
       keyspace: {
         transactions: this.units,
         coordinator: this.coordinator,

@@ -20,8 +20,6 @@ import { currentTransaction } from '../transactions/atomic-handler.ts';
 import { mapWithHeartbeats } from './heartbeat-loops.ts';
 import { shouldUseSnapshot, snapshotAttemptsFor, storeSnapshotChunks } from './snapshot-writes.ts';
 
-/** Fewer elements than this are removed one by one. */
-export const minBulkRemoval = 10_000;
 /** A tombstone costs about as much as copying this many elements, or this many bytes. */
 const copiesPerTombstone = 10;
 const bytesPerTombstone = 8 * 1024;
@@ -32,6 +30,10 @@ export interface RemovalTarget {
   readonly call: CommandContext;
   readonly key: Buffer;
   readonly elements: KeyElements;
+}
+
+export function isBulkRemoval({ deps }: CommandContext, count: number): boolean {
+  return count >= deps.bulkLimits.minBulkRemoval;
 }
 
 /** Removes disjoint spans of ranks. For `spare`, see `KeyElements.deleteAll`. */
@@ -47,7 +49,10 @@ export function removeSpans(
     .map(([from, to]): RankSpan => [Math.max(from, 0), Math.min(to, ranked.size)])
     .filter(([from, to]) => from < to);
   const count = clamped.reduce((sum, [from, to]) => sum + to - from, 0);
-  if (count >= minBulkRemoval && removeInBulk(target, new RangeSelection(ranked, order, clamped)))
+  if (
+    isBulkRemoval(call, count) &&
+    removeInBulk(target, new RangeSelection(ranked, order, clamped))
+  )
     return count;
   const nameOf = ({ name }: Element) => ({ name });
   const removed = clamped.flatMap(([from, to]) =>
@@ -63,7 +68,7 @@ export function removeElements(
   removed: readonly Pick<Element, 'name'>[],
   spare: number,
 ): void {
-  const isBulk = removed.length >= minBulkRemoval;
+  const isBulk = isBulkRemoval(target.call, removed.length);
   if (!(isBulk && removeInBulk(target, new NameSelection(removed.map(({ name }) => name)))))
     target.elements.deleteAll(removed, spare);
 }
@@ -71,10 +76,10 @@ export function removeElements(
 /** Removes the named elements, and returns how many existed. */
 export function removeNamed(target: RemovalTarget, names: readonly string[]): number {
   const { call, elements } = target;
-  if (names.length >= minBulkRemoval) {
+  if (isBulkRemoval(call, names.length)) {
     const exists = mapWithHeartbeats(call, names, (name) => elements.has(name));
     const selection = new NameSelection(names.filter((_, at) => exists[at]));
-    if (selection.count >= minBulkRemoval && removeInBulk(target, selection))
+    if (isBulkRemoval(call, selection.count) && removeInBulk(target, selection))
       return selection.count;
   }
   let count = 0;
@@ -88,7 +93,7 @@ function removeInBulk(target: RemovalTarget, removed: Selection): boolean {
   if (!elements.mayRewrite(removed.count)) return false;
   const kept = elements.size - removed.count;
   const keptBytes = (elements.textBytes * kept) / elements.size;
-  if (!shouldUseSnapshot(kept)) {
+  if (!shouldUseSnapshot(call, kept)) {
     elements.keepAllBut(removed);
     return true;
   }
@@ -112,7 +117,7 @@ function tryCopy(
   const { db } = call.session;
   const prepared = txn.memoize(`remainder of ${databaseKeyId(db, key)}`, async () => {
     const snapshot = elements.newSnapshotId();
-    const copy = elements.copyFor(elements, removed);
+    const copy = elements.copyFor(elements, call.deps.bulkLimits.chunkBytes, removed);
     const { destination } = copy.elements;
     try {
       await storeSnapshotChunks(

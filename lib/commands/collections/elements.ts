@@ -195,18 +195,24 @@ export function checkCopyLimit(elements: number, limit: number = maxCopiedElemen
 
 export type Pairs = readonly (readonly [name: string, value: string])[];
 
-function checkStoreLimit(elements: Pairs): void {
+function checkStoreLimit(call: CommandContext, elements: Pairs): void {
   const { length } = elements;
   if (length <= maxCopiedElements) return;
   const bytes = elements.reduce((sum, [name, value]) => sum + name.length + value.length, 0);
-  const fits = bytes <= maxChunkedBytes && shouldUseSnapshot(length);
+  const fits = bytes <= maxChunkedBytes && shouldUseSnapshot(call, length);
   checkCopyLimit(length, fits ? maxChunkedElements : maxCopiedElements);
 }
 
 /** Inserts the elements into `target`, which must be empty. */
 function putAll(call: CommandContext, to: DatabaseKey, target: KeyElements, elements: Pairs): void {
-  if (shouldUseSnapshot(elements.length))
-    writeSnapshotSync(currentTransaction(call), to, target, elements);
+  if (shouldUseSnapshot(call, elements.length))
+    writeSnapshotSync(
+      currentTransaction(call),
+      to,
+      target,
+      elements,
+      call.deps.bulkLimits.chunkBytes,
+    );
   else for (const [name, value] of elements) target.set(name, value);
 }
 
@@ -222,7 +228,7 @@ export function copyElementsSync(
 
 /** Stores the result of a command such as SUNIONSTORE, after checking the size limit. */
 export const storeElements: typeof replaceElements = (call, key, kind, elements, event) => {
-  checkStoreLimit(elements);
+  checkStoreLimit(call, elements);
   return replaceElements(call, key, kind, elements, event);
 };
 
@@ -256,7 +262,7 @@ export const elementsToCopy = keyOperation('elements', (call, key) =>
 
 function pairsToStore(call: CommandContext, source: Iterable<Element>): Pairs {
   const elements = mapWithHeartbeats(call, source, ({ name, value }) => [name, value] as const);
-  checkStoreLimit(elements);
+  checkStoreLimit(call, elements);
   return elements;
 }
 

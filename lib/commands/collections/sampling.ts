@@ -12,7 +12,7 @@ import {
   parseClampedInteger,
   parseInt64Argument,
 } from '../protocol/arguments.ts';
-import { minBulkRemoval } from './bulk-removal.ts';
+import { isBulkRemoval } from './bulk-removal.ts';
 import { collectWithHeartbeats } from './heartbeat-loops.ts';
 
 /**
@@ -92,6 +92,6 @@ function stableSample(
   const stillExist = (cached: readonly Element[]): boolean =>
     cached.every(({ name, value }) => elements.get(name) === value);
   // A bulk removal runs its transaction again, and must then remove the same elements.
-  if (count >= minBulkRemoval && call.txn) return call.txn.memoize(kind, draw, stillExist);
+  if (isBulkRemoval(call, count) && call.txn) return call.txn.memoize(kind, draw, stillExist);
   return stableAcrossRetries(call, kind, draw, stillExist);
 }

@@ -18,12 +18,9 @@ import type { CommandContext } from '../core/command.ts';
 /** Number of chunks sent to the key's owners in one message. */
 const chunksPerMessage = 4;
 
-/** Collections up to this size are stored as one record per element. */
-const maxUnchunkedElements = 1000;
-
 /** True if `count` elements are enough for a chunked snapshot. */
-export function shouldUseSnapshot(count: number): boolean {
-  return count > maxUnchunkedElements;
+export function shouldUseSnapshot({ deps }: CommandContext, count: number): boolean {
+  return count > deps.bulkLimits.maxUnchunkedElements;
 }
 
 /** Up to this many elements, a synchronous copy is faster than a second snapshot attempt. */
@@ -49,8 +46,9 @@ export function writeSnapshotSync(
   { db, key }: DatabaseKey,
   target: KeyElements,
   elements: Iterable<readonly [name: string, value: string]>,
+  chunkBytes: number,
 ): void {
-  const destination = target.newDestination();
+  const destination = target.newDestination(chunkBytes);
   for (const _ of buildChunkedCollection(elements, { ...destination, attach: noop }))
     txn.heartbeat();
   const snapshot = target.newSnapshotId();
@@ -78,7 +76,7 @@ export async function prepareSnapshot(
   elements: Iterable<readonly [name: string, value: string]>,
 ): Promise<PreparedSnapshot> {
   const dot = target.newSnapshotId();
-  const destination = target.newDestination();
+  const destination = target.newDestination(call.deps.bulkLimits.chunkBytes);
   await storeSnapshotChunks(
     call,
     to,

@@ -39,14 +39,13 @@ export interface ComputedResult {
   compute(into: ResultSink): Iterable<void>;
 }
 
-/** Up to this many elements, a second run of the transaction costs more than it saves. */
-const maxSyncCost = 20_000;
 const maxAttempts = 3;
 const elementsPerStep = 100;
 
 export function storeResult(call: CommandContext, key: Buffer, result: ComputedResult): number {
-  const prepared = result.cost > maxSyncCost ? prepareInSlices(call, key, result) : undefined;
-  if (prepared === undefined || !shouldUseSnapshot(prepared.elements.size)) {
+  const isLarge = result.cost > call.deps.bulkLimits.maxSyncStoreCost;
+  const prepared = isLarge ? prepareInSlices(call, key, result) : undefined;
+  if (prepared === undefined || !shouldUseSnapshot(call, prepared.elements.size)) {
     const pairs = prepared ? toPairs(call, prepared.elements) : computeInMemory(call, result);
     return storeElements(call, key, result.kind, pairs, result.event);
   }
@@ -113,7 +112,8 @@ function startAttempt(
   // The destination may hold another type.
   void txn.coordinator.update(db, key, { kind: 'delete' });
   const target = elementsAt(call, key, kind);
-  const [dot, destination] = [target.newSnapshotId(), target.newDestination()];
+  const dot = target.newSnapshotId();
+  const destination = target.newDestination(call.deps.bulkLimits.chunkBytes);
   txn.revert(mark);
   const changed = new Set<string>();
   const watches = sources.map((source) => source.watch(changed));
@@ -126,7 +126,8 @@ function startAttempt(
       destination.attach();
       yield;
     }
-    if (isComplete && shouldUseSnapshot(destination.into.size)) yield* encodeChunks(destination);
+    if (isComplete && shouldUseSnapshot(call, destination.into.size))
+      yield* encodeChunks(destination);
   }
   const snapshot = { kind, dot, elements: destination.into };
   return storeSnapshotChunks(call, { db, key }, dot, destination, steps())

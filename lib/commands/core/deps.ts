@@ -33,6 +33,7 @@ import type { Clients, TrafficCounters } from '../session/clients.ts';
 import type { Session } from '../session/session.ts';
 import type { UserRegistry } from '../session/users.ts';
 import type { Settings } from '../settings/settings.ts';
+import type { BulkLimits } from './bulk-limits.ts';
 
 /** A ring member as reported by DYN.RING STATUS and CLUSTER. */
 export interface MemberView extends Member {
@@ -271,6 +272,7 @@ export interface ImportDeps {
 export interface CommandDeps {
   readonly system: System;
   readonly settings: Settings;
+  readonly bulkLimits: BulkLimits;
   readonly keyspace: KeyspaceDeps;
   readonly cluster: ClusterDeps;
   readonly health: HealthDeps;

@@ -15,11 +15,7 @@ import { ok, type Reply } from '../../redis/resp/reply.ts';
 import type { Transaction } from '../../replication/transactions/transaction.ts';
 import { databaseKeyId } from '../../replication/transactions/transaction.ts';
 import { anyElementsOf, replaceElements, replaceWithSnapshot } from '../collections/elements.ts';
-import {
-  type PreparedSnapshot,
-  prepareSnapshot,
-  shouldUseSnapshot,
-} from '../collections/snapshot-writes.ts';
+import { type PreparedSnapshot, prepareSnapshot } from '../collections/snapshot-writes.ts';
 import {
   type Command,
   type CommandContext,
@@ -104,7 +100,7 @@ const restore: Handler = (call, args) => {
     if (current !== undefined && !replace) throw new RedisError(busyKey);
     const expireAtMs = parseExpiry(call, argument(args, 2), isAbsolute);
     const payload = argument(args, 3);
-    const isLarge = payload.length > maxSyncPayloadBytes && shouldUseSnapshot(payload.length);
+    const isLarge = payload.length > call.deps.bulkLimits.maxSyncPayloadBytes;
     // Storing chunks ahead needs the key's lock, which another node's transaction would hold.
     const value =
       isLarge && call.txn && call.session.keyEffects === undefined
@@ -139,8 +135,6 @@ export function decodePayload({ deps }: CommandContext, payload: Buffer): RdbVal
   }
 }
 
-/** Larger payloads are restored incrementally, so that they do not block other clients. */
-const maxSyncPayloadBytes = 64 * 1024;
 /** A dump ends with its CRC-64. */
 const checksumBytes = 8;
 

@@ -56,7 +56,7 @@ class PiecewiseRestore {
     const target = elementsAt(call, key, kind);
     this.kind = kind;
     this.dot = target.newSnapshotId();
-    this.destination = target.newDestination();
+    this.destination = target.newDestination(call.deps.bulkLimits.chunkBytes);
     txn.revert(mark);
     if (txn.isSpeculative) throw notLoaded;
     this.#startedAtMs = wallMsOf(call);

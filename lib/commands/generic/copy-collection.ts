@@ -71,13 +71,13 @@ function copyAsSnapshot(
   const txn = currentTransaction(call);
   const name = `copy of ${databaseKeyId(from.db, from.key)} to ${databaseKeyId(to.db, to.key)}`;
   for (
-    let left = shouldUseSnapshot(source.size) ? snapshotAttemptsFor(source) : 0;
+    let left = shouldUseSnapshot(call, source.size) ? snapshotAttemptsFor(source) : 0;
     left > 0;
     left -= 1
   ) {
     const { copy, fill } = txn.memoize(name, async () => {
       const fill = target.newSnapshotId();
-      const copy = source.copyFor(target);
+      const copy = source.copyFor(target, call.deps.bulkLimits.chunkBytes);
       const { destination } = copy.elements;
       await storeSnapshotChunks(call, to, fill, destination, copy.elements.run());
       return { copy, fill };

@@ -9,16 +9,18 @@ import { readLatin1 } from '../../base/bytes.ts';
 import type { Element } from './pages/ordering.ts';
 
 /** A chunk of this size takes a few milliseconds to decode. */
-const targetChunkBytes = 64 * 1024;
+export const defaultChunkBytes: number = 64 * 1024;
 
 export class ChunkWriter {
   readonly #kind: number;
+  readonly #chunkBytes: number;
   #chunks: Buffer[] = [];
   #text = '';
 
   /** `kind` is the stored code of the collection type. */
-  constructor(kind: number) {
+  constructor(kind: number, chunkBytes: number = defaultChunkBytes) {
     this.#kind = kind;
+    this.#chunkBytes = chunkBytes;
   }
 
   /** Number of completed chunks that `take` would return. */
@@ -34,7 +36,7 @@ export class ChunkWriter {
 
   add(name: string, value: string): void {
     this.#text += varintText(name.length) + varintText(value.length) + name + value;
-    if (this.#text.length >= targetChunkBytes) this.#close();
+    if (this.#text.length >= this.#chunkBytes) this.#close();
   }
 
   /** Completes the final, possibly partial, chunk. */

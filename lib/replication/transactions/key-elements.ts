@@ -469,22 +469,22 @@ export class KeyElements {
   }
 
   /** Returns a builder for the elements of a snapshot; see `installSnapshot`. */
-  newDestination(): CopyDestination {
+  newDestination(chunkBytes: number): CopyDestination {
     const kind = elementKinds[this.kind];
     const { indexes, recordKey } = this.#meta;
     const into = this.#collection().newSnapshotElements(kind, recordKey.hash32);
     const target = { meta: copyRecordKey(recordKey), kind, elements: into, owner: undefined };
     return {
       into,
-      chunks: new ChunkWriter(kind),
+      chunks: new ChunkWriter(kind, chunkBytes),
       attach: () => indexes?.attach(target),
       whenReadable: () => indexes?.whenReadable(),
     };
   }
 
   /** Starts an incremental copy of the elements for `target`, which may be this collection. */
-  copyFor(target: KeyElements, skipped?: Selection): CollectionCopy {
-    const elements = new ElementsCopy(this.#all(), target.newDestination(), skipped);
+  copyFor(target: KeyElements, chunkBytes: number, skipped?: Selection): CollectionCopy {
+    const elements = new ElementsCopy(this.#all(), target.newDestination(chunkBytes), skipped);
     return { seen: this.seen, elements };
   }
 

@@ -40,6 +40,7 @@ import type { PagedRecord } from '../../storage/replica/record-pages.ts';
 export interface AntiEntropyTasksOptions {
   readonly trees: MerkleTrees;
   readonly dead: DeadElementCleaner;
+  readonly reapGraceMs: number | undefined;
   readonly transactions: TransactionManager;
   /** Throws a `RedisError` if requests from this peer must be rejected. */
   checkPeer(peer: PeerId): void;
@@ -102,7 +103,7 @@ export class AntiEntropyTasks {
           txn.foldCounter(recordKey, fold),
         );
       },
-      graceMs: maxMessageEffectMs,
+      graceMs: options.reapGraceMs ?? maxMessageEffectMs,
       recentStraySlots: async (sinceMs) => {
         return options.heldNoUnownedRecordsSince(sinceMs) ? hints.slotsSince(sinceMs) : allSlots;
       },

@@ -11,6 +11,7 @@ import type { RingBootstrap } from '../../cluster/membership/ring-bootstrap.ts';
 import type { RingClock } from '../../cluster/membership/ring-clock.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import type { MasterElection } from '../../cluster/sentinel/master-election.ts';
+import { type BulkLimits, defaultBulkLimits } from '../../commands/core/bulk-limits.ts';
 import type { Command, CommandContext } from '../../commands/core/command.ts';
 import type {
   RingChanges as Changes,
@@ -89,6 +90,7 @@ type Components = InfoSources & {
 /** Services that the hosting process provides to commands. */
 interface Host extends ConnectionsDeps, Omit<ServerDeps, 'runId' | 'timeUs'> {
   readonly aof?: AofSupport;
+  readonly bulkLimits?: BulkLimits | undefined;
   readonly storage: Pick<Storage, 'files'>;
   /** Replaces the standard command table. */
   readonly commands?: readonly Command[];
@@ -175,6 +177,7 @@ function createCommandDeps(
   return {
     system,
     settings: config,
+    bulkLimits: hostDeps.bulkLimits ?? defaultBulkLimits,
     imports,
     memory,
     keyspace: {

@@ -69,6 +69,7 @@ interface CoordinationDeps extends RingUsersDeps {
   readonly addresses: MemberAddresses;
   readonly connector: MemberConnector;
   readonly pubsub: PubSub;
+  readonly reapGraceMs?: number | undefined;
 }
 
 /**
@@ -143,6 +144,7 @@ export class Coordination {
     this.antiEntropy = new AntiEntropyTasks(components, {
       trees: deps.trees,
       dead: deps.sweeper.deadElements,
+      reapGraceMs: deps.reapGraceMs,
       transactions: this.operations.transactions,
       checkPeer: (peer) => this.servingGuard.check(peer, 'read'),
       mayBeOld: () => this.#movement.mayHaveStaleDisk,

@@ -26,6 +26,7 @@ import type { PubSub } from '../../cluster/pubsub/pubsub.ts';
 import type { MasterElection } from '../../cluster/sentinel/master-election.ts';
 import type { RingReport } from '../../cluster/status/ring-report.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
+import type { BulkLimits } from '../../commands/core/bulk-limits.ts';
 import type { Command } from '../../commands/core/command.ts';
 import type { CommandDeps, ProcessView } from '../../commands/core/deps.ts';
 import type { Dispatch } from '../../commands/core/dispatch.ts';
@@ -139,6 +140,10 @@ export interface NodeDeps {
   readonly freezesExpiry?: boolean;
   /** Replaces the standard sizes of collection pages. */
   readonly indexLimits?: IndexLimits | undefined;
+  /** Replaces the standard sizes from which collections are written in bulk. */
+  readonly bulkLimits?: BulkLimits | undefined;
+  /** Replaces the grace period of tombstones. No message may be delayed for longer. */
+  readonly reapGraceMs?: number | undefined;
   /** Replaces the standard command table. */
   readonly commands?: readonly Command[];
   readonly version: string;

@@ -5,7 +5,7 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { writeSnapshotSync } from '../../../lib/commands/collections/snapshot-writes.ts';
-import { ChunkWriter } from '../../../lib/model/collections/chunks.ts';
+import { ChunkWriter, defaultChunkBytes } from '../../../lib/model/collections/chunks.ts';
 import { Elements } from '../../../lib/model/collections/elements.ts';
 import type { Transaction } from '../../../lib/replication/transactions/transaction.ts';
 import { elementKinds } from '../../../lib/storage/engine/element-keys.ts';
@@ -140,6 +140,7 @@ describe('a collection snapshot', () => {
         { db: 0, key },
         txn.elements(0, key, 'hash'),
         Object.entries(createFields(3)),
+        defaultChunkBytes,
       ),
     );
     carts.harness.replica.elements.collections.invalidateAll();

@@ -1,0 +1,25 @@
+/** The sizes from which commands write a collection as a base snapshot, or do so in time slices. */
+import { defaultChunkBytes } from '../../model/collections/chunks.ts';
+
+export interface BulkLimits {
+  /** Collections up to this size are stored as one record per element. */
+  readonly maxUnchunkedElements: number;
+  readonly chunkBytes: number;
+  /** Fewer elements than this are removed one by one. */
+  readonly minBulkRemoval: number;
+  /** Larger payloads are restored incrementally, so that they do not block other clients. */
+  readonly maxSyncPayloadBytes: number;
+  /**
+   * A `STORE` command that visits up to this many elements runs at once, because a second run of its
+   * transaction would cost more than it saves.
+   */
+  readonly maxSyncStoreCost: number;
+}
+
+export const defaultBulkLimits: BulkLimits = {
+  maxUnchunkedElements: 1000,
+  chunkBytes: defaultChunkBytes,
+  minBulkRemoval: 10_000,
+  maxSyncPayloadBytes: 64 * 1024,
+  maxSyncStoreCost: 20_000,
+};
