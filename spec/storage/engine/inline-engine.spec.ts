@@ -155,6 +155,14 @@ describe('InlineEngine', () => {
     for (const n of [0, 1]) expect(await harness.read(elementRange(metaOf(n)))).to.have.length(3);
   });
 
+  it('converts a collection whose metadata record alone fills a step', async () => {
+    const harness = await new Harness().open();
+    await harness.write([put(metaOf(0), 'x'.repeat(100)), put(fieldOf(0, 1)), put(fieldOf(0, 2))]);
+    const step = (): Promise<boolean> => harness.time.run(harness.engine.convertRows());
+    expect([await step(), await step()]).to.deep.equal([true, false]);
+    expect(harness.storedRecords).to.equal(2);
+  });
+
   it('writes nothing that earlier releases cannot read while there are only strings', async () => {
     const harness = await new Harness().open();
     await harness.write([put(metaOf(0))]);

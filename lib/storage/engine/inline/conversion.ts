@@ -2,7 +2,7 @@
  * Converts collections that have a row per element and no spill marker, as earlier releases wrote
  * them. Small ones move into an inline row, and the others get a marker.
  */
-import { readLatin1, sameBytes } from '../../../base/bytes.ts';
+import { emptyBytes, readLatin1, sameBytes } from '../../../base/bytes.ts';
 import { prefixUpperBound } from '../keys.ts';
 import type { Cursor, RowChange, StorageEntry } from '../storage.ts';
 import {
@@ -38,6 +38,7 @@ export async function planConversionStep(
   const changes: RowChange[] = [];
   let collection: StoredCollection | undefined;
   let bytes = 0;
+  let lastKey = emptyBytes;
   const end = (next?: Buffer): ConversionStep => {
     collection?.convert(changes);
     return { changes, next };
@@ -47,8 +48,11 @@ export async function planConversionStep(
     if (page.length === 0) return end();
     for (const entry of page) {
       const parent = parentKeyOf(entry.key);
+      const key = parent ?? entry.key;
+      // A step that ended between a metadata record and its elements might never get past them.
+      if (bytes >= stepBytes && !sameBytes(key, lastKey)) return end(key);
+      lastKey = key;
       if (parent === undefined || !collection?.isFor(parent)) {
-        if (bytes >= stepBytes) return end(parent ?? entry.key);
         collection?.convert(changes);
         collection = parent && new StoredCollection(parent, maxInlineBytes);
       }
