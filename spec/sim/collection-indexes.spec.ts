@@ -163,3 +163,55 @@ describe('collection indexes', () => {
     expect(await ring.run(0, 'HVALS', 'hash')).to.include('unknown to the index');
   });
 });
+
+describe('the index of a collection in chunks', () => {
+  const old = range(1100).map((at) => `old${at}`);
+
+  async function restartAll(ring: SimRing, how: 'stop' | 'crash'): Promise<void> {
+    if (how === 'crash') for (const node of ring.present) ring.crash(node, 'process');
+    else await ring.time.run(Promise.all(ring.present.map((node) => ring.stop(node))));
+    await ring.startAll();
+    await ring.time.advance(3000);
+  }
+
+  for (const nodes of [1, 3]) {
+    it(`omits removed and purged elements after a crash of ${nodes} node(s)`, async () => {
+      const ring = await new SimRing(1, { nodes, reapGraceMs: 2000 }).bootstrap();
+      await pipeline(ring, [
+        ['SADD', '{k}draft', ...old],
+        ['RENAME', '{k}draft', '{k}set'],
+        ['SADD', '{k}set', 'removed', 'kept', 'old0'],
+      ]);
+      await restartAll(ring, 'stop');
+      expect(await ring.run(0, 'SREM', '{k}set', 'removed', 'old0', 'old1')).to.equal(3);
+      await ring.time.advance(1000);
+      const hasRow = (node: number): boolean =>
+        [...ring.at(node).disk.rows.keys()].some((key) => /^d.*removed$/s.test(key));
+      await ring.until(() => !ring.present.some(hasRow), 200_000, 'the tombstone is purged');
+      await restartAll(ring, 'crash');
+      expect(await ring.run(0, 'SMEMBERS', '{k}set')).to.have.members([...old.slice(2), 'kept']);
+      // The pages were kept, not rebuilt.
+      const counts = [];
+      for (const node of ring.present) counts.push(await infoOf(ring, 'collection_indexes', node));
+      expect(counts).to.include(1);
+    });
+  }
+
+  it('keeps an element whose row from an earlier generation is purged before a crash', async () => {
+    const ring = await new SimRing(1, { nodes: 1 }).bootstrap();
+    await pipeline(ring, [
+      ['SADD', 'draft', ...old],
+      ['SADD', 'set', 'old0'],
+    ]);
+    await ring.time.advance(1000);
+    const hasRow = (): boolean =>
+      [...ring.at(0).disk.rows.keys()].some((key) => /^d.*set.old0$/s.test(key));
+    await ring.run(0, 'COPY', 'draft', 'set', 'REPLACE');
+    await ring.time.run(ring.stop(0));
+    expect(hasRow()).to.equal(true);
+    await ring.startAll();
+    await ring.until(() => !hasRow(), 10_000, 'the row is purged');
+    await restartAll(ring, 'crash');
+    expect(await ring.run(0, 'SMEMBERS', 'set')).to.have.members(old);
+  });
+});

@@ -63,6 +63,13 @@ async function expectChunks(client: RawClient, prefix: string): Promise<void> {
   expect(await client.command('ZRANGE', `${prefix}:sorted`, '0', '-1')).to.deep.equal(sorted);
 }
 
+/** Checks a set whose index lists a member that was removed. */
+async function expectNoRemovedMembers(client: RawClient, prefix: string): Promise<void> {
+  const names = Array.from({ length: 1001 }, (_, at) => `${at}`);
+  const members = [...names.filter((name) => name !== '7'), 'kept'];
+  expect(await client.command('SMEMBERS', `${prefix}:set`)).to.have.members(members);
+}
+
 /** Checks that popped elements whose delivery was never confirmed are requeued. */
 async function expectUnackedPops(client: RawClient, prefix: string): Promise<void> {
   const [sorted, list] = [`${prefix}:sorted`, `${prefix}:list`];
@@ -82,12 +89,14 @@ const contents: Readonly<Record<string, typeof expectStrings>> = {
   collections: expectCollections,
   crates: expectChunks,
   libraries: expectLibraries,
+  'outdated-indexes': expectNoRemovedMembers,
   parcels: expectUnackedPops,
 };
 const keyCounts: Readonly<Record<string, number>> = {
   collections: 8,
   crates: 2,
   libraries: 1,
+  'outdated-indexes': 1,
   parcels: 2,
 };
 

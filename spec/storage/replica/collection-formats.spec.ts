@@ -4,7 +4,11 @@ import { expect } from 'chai';
 import { hashElementName } from '../../../lib/model/collections/pages/ordering.ts';
 import { Page } from '../../../lib/model/collections/pages/page.ts';
 import { decodeInlineRow } from '../../../lib/storage/engine/inline/inline-row.ts';
-import { decodeHeader, decodeJournal } from '../../../lib/storage/replica/indexes/index-rows.ts';
+import {
+  decodeHeader,
+  decodeJournal,
+  encodeHeader,
+} from '../../../lib/storage/replica/indexes/index-rows.ts';
 import { decodeKeyListState } from '../../../lib/storage/replica/indexes/key-lists.ts';
 import { format, sampleHeader, sampleInline, samplePage } from '../../fuzz/index-targets.ts';
 import { root } from '../../support/root.ts';
@@ -27,7 +31,15 @@ describe('version 1 of the stored forms of collections', () => {
   });
 
   it('is told apart from a later version', () => {
-    expect(() => decodeHeader(row('index header').fill(2, 0, 1))).to.throw('version 2');
+    expect(() => decodeHeader(row('index header').fill(3, 0, 1))).to.throw('version 3');
     expect(() => Page.decode(1, format, row('index page').fill(2, 0, 1))).to.throw('version 2');
+  });
+});
+
+describe('version 2 of the index header', () => {
+  it('is written and read as in the fixture', () => {
+    const hex = readFileSync(join(root, 'spec/fixtures/index-header-v2'), 'utf8').trim();
+    expect(encodeHeader(sampleHeader).toString('hex')).to.equal(hex);
+    expect(decodeHeader(Buffer.from(hex, 'hex'))).to.deep.equal(sampleHeader);
   });
 });

@@ -4,13 +4,16 @@ import { fromMapKey } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
 import { toHashableString } from '../../../base/hashable.ts';
 import { isPromise } from '../../../base/maybe-promise.ts';
-import { compareVersions } from '../../../model/causal/version-vector.ts';
-import { isChunkKey } from '../../engine/element-keys.ts';
+import { compareVersions, type VersionVector } from '../../../model/causal/version-vector.ts';
+import { decodeChunk } from '../../../model/collections/chunks.ts';
+import { chunkRange, isChunkKey } from '../../engine/element-keys.ts';
 import type { Store } from '../../engine/store.ts';
 import { isChunkReferenced } from '../../records/base-snapshots.ts';
 import type { RecordKey } from '../../records/record-key.ts';
+import { readRecord } from '../../records/stored-record.ts';
 import type { IndexEntry, StoredIndex } from '../indexes/index-directory.ts';
 import type { IndexManager } from '../indexes/index-manager.ts';
+import { readRowPages } from '../rows/row-pages.ts';
 import type { Collection } from './collection.ts';
 
 export interface IndexRecoveryDeps {
@@ -21,6 +24,7 @@ export interface IndexRecoveryDeps {
 }
 
 const elementsPerStep = 500;
+const chunksPerStep = 4;
 
 /**
  * `empty` has the key's current metadata. Returns undefined if the key has no usable index, and
@@ -54,17 +58,20 @@ export async function recoverIndex(
 }
 
 async function replay(
-  { indexes, pause, store }: IndexRecoveryDeps,
+  deps: IndexRecoveryDeps,
   { file, meta }: IndexEntry,
   { changed, header }: StoredIndex,
   empty: Collection,
 ): Promise<Collection | undefined> {
+  const { indexes, pause, store } = deps;
   if (compareVersions(header.snapshots, empty.snapshots) !== 'equal') return undefined;
   const collection = empty.fromIndex(header);
   const { kind } = header;
   indexes.attach({ meta, kind, elements: collection.of(kind), owner: collection }, file);
   const metaKeyBytes = meta.storageKey.length;
   const replayed = new Set<string>();
+  /** Indexed elements that have no row. Each was either removed and purged, or is in a chunk. */
+  const withoutRow = new Map<string, Buffer>();
   for (const element of changed) {
     const { size } = replayed;
     if (replayed.add(toHashableString(element)).size === size) continue;
@@ -76,11 +83,38 @@ async function replay(
     }
     const read = store.get(key);
     const row = isPromise(read) ? await read : read;
-    // Without a row of its own, an element has the value in its chunk.
+    const name = element.slice(1);
     if (row !== undefined || header.snapshots.length === 0)
       collection.applyRow(key, metaKeyBytes, row);
+    else if (key[metaKeyBytes] === kind && collection.of(kind).has(name))
+      withoutRow.set(toHashableString(name), key);
+  }
+  if (withoutRow.size > 0 && (await mayBeInChunks(deps, meta, header.snapshots, withoutRow)))
+    return undefined;
+  for (const [at, key] of [...withoutRow.values()].entries()) {
+    if (at % elementsPerStep === elementsPerStep - 1) await pause();
+    collection.applyRow(key, metaKeyBytes, undefined);
   }
   return !collection.isStale && collection.applyVersionVector(empty.cleared)
     ? collection
     : undefined;
+}
+
+/** False if no chunk has any of the names. This takes a fraction of the time of a rebuild. */
+async function mayBeInChunks(
+  { store }: IndexRecoveryDeps,
+  meta: RecordKey,
+  snapshots: VersionVector,
+  names: ReadonlyMap<string, unknown>,
+): Promise<boolean> {
+  for (const snapshot of snapshots) {
+    const range = chunkRange(meta.storageKey, snapshot);
+    for await (const { rows } of readRowPages(store, range, chunksPerStep)) {
+      if (!rows.every(({ key, value }) => store.verify(key, value))) return true;
+      for (const { bytes } of rows.flatMap(({ value }) => readRecord(value).siblings))
+        for (const { name } of decodeChunk(bytes))
+          if (names.has(toHashableString(name))) return true;
+    }
+  }
+  return false;
 }

@@ -25,6 +25,7 @@ import {
   headerKey,
   type IndexHeader,
   type IndexState,
+  needsRebuild,
   parseFileKey,
   sectionRange,
 } from './index-rows.ts';
@@ -127,8 +128,10 @@ export class IndexDirectory {
 
   #decodeIfCurrent(key: Buffer, row: Buffer): IndexHeader | undefined {
     try {
-      const header = this.#store.verify(key, row) ? decodeHeader(bodyOf(row)) : undefined;
-      return header?.generation === this.#store.derived.generation ? header : undefined;
+      if (!this.#store.verify(key, row)) return undefined;
+      const header = decodeHeader(bodyOf(row));
+      const isCurrent = header.generation === this.#store.derived.generation;
+      return isCurrent && !needsRebuild(bodyOf(row), header) ? header : undefined;
     } catch (error) {
       if (!(error instanceof CodecError)) throw error;
       return undefined;

@@ -6,12 +6,15 @@
  *   i | 1 | file u48 | number u48 a journal row
  *   i | 2 | file u48 | page u48   a page (model/collections/pages/page.ts)
  *
- *   header  = u8 version (1) | generation u48 | file u48 | next page u48 | first journal row u48 |
+ *   header  = u8 version (2) | generation u48 | file u48 | next page u48 | first journal row u48 |
  *             kind u8 | hash seed u32 | flush timestamp (7) |
  *             seen | cleared | snapshots (version vectors) |
  *             root u48 | size u48 of the primary tree, and then of the value tree |
  *             bytes of names and values u48 | bytes in pages u48
  *   journal = u8 version (1) | (varint length | element key without its collection's key) each
+ *
+ * A header of version 1 has the same layout. If it names a base snapshot, the index may list removed
+ * elements, and is rebuilt.
  */
 import { ByteReader } from '../../../base/byte-reader.ts';
 import { ByteWriter } from '../../../base/byte-writer.ts';
@@ -24,7 +27,8 @@ import { keyFamilies, prefixUpperBound } from '../../engine/keys.ts';
 import { rowBodyEnd, rowBodyStart } from '../../engine/row.ts';
 import type { KeyRange } from '../../engine/storage.ts';
 
-const version = 1;
+const headerVersion = 2;
+const journalVersion = 1;
 const sections = { header: 0, journal: 1, page: 2 } as const;
 export type FileSection = 'journal' | 'page';
 
@@ -87,7 +91,7 @@ export function bodyOf(row: Buffer): Buffer {
 
 export function encodeHeader(header: IndexHeader): Buffer {
   const { byValue, primary } = header;
-  const writer = new ByteWriter(160).byte(version).u48(header.generation).u48(header.file);
+  const writer = new ByteWriter(160).byte(headerVersion).u48(header.generation).u48(header.file);
   writer.u48(header.nextPage).u48(header.journalStart);
   writer.byte(header.kind).int32(header.seed).timestamp(header.flushTimestamp);
   for (const vv of [header.seen, header.cleared, header.snapshots]) addVersionVector(writer, vv);
@@ -96,7 +100,7 @@ export function encodeHeader(header: IndexHeader): Buffer {
 }
 
 export function decodeHeader(bytes: Buffer): IndexHeader {
-  const reader = versionedReader('an index header', bytes);
+  const reader = versionedReader('an index header', bytes, headerVersion);
   const header = {
     generation: reader.u48(),
     file: reader.u48(),
@@ -117,23 +121,28 @@ export function decodeHeader(bytes: Buffer): IndexHeader {
   return header;
 }
 
+/** True if the index of this encoded header cannot be trusted. */
+export function needsRebuild(bytes: Buffer, { snapshots }: IndexHeader): boolean {
+  return bytes[0] === 1 && snapshots.length > 0;
+}
+
 export function encodeJournal(elements: readonly string[]): Buffer {
-  const writer = new ByteWriter(32 * elements.length).byte(version);
+  const writer = new ByteWriter(32 * elements.length).byte(journalVersion);
   for (const element of elements)
     writer.varint(element.length).fill(element.length, (to, at) => writeLatin1(to, at, element));
   return writer.finish();
 }
 
 export function decodeJournal(bytes: Buffer): readonly string[] {
-  const reader = versionedReader('an index journal', bytes);
+  const reader = versionedReader('an index journal', bytes, journalVersion);
   const elements: string[] = [];
   while (!reader.isAtEnd) elements.push(mapKey(reader.bytes(reader.varint())));
   return elements;
 }
 
-function versionedReader(subject: string, bytes: Buffer): ByteReader {
+function versionedReader(subject: string, bytes: Buffer, latest: number): ByteReader {
   const reader = new ByteReader(subject, bytes);
   const found = reader.byte();
-  if (found !== version) throw reader.error(`has unknown version ${found}`);
+  if (found < 1 || found > latest) throw reader.error(`has unknown version ${found}`);
   return reader;
 }
