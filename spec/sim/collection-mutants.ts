@@ -276,4 +276,40 @@ export const collectionMutants: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'index-keeps-purged',
+    why: 'a reopened index takes a removed element without a row for one that is in a chunk',
+    only: 'combinations',
+    edits: [
+      {
+        file: 'lib/storage/replica/collections/index-recovery.ts',
+        find: 'else if (key[metaKeyBytes] === kind && collection.of(kind).has(name))',
+        replace: 'else if (false)',
+      },
+    ],
+  },
+  {
+    name: 'index-keeps-reaped',
+    why: 'the same in a ring, once the owners have reaped the tombstone',
+    only: 'combinations-ring',
+    edits: [
+      {
+        file: 'lib/storage/replica/collections/index-recovery.ts',
+        find: 'else if (key[metaKeyBytes] === kind && collection.of(kind).has(name))',
+        replace: 'else if (false)',
+      },
+    ],
+  },
+  {
+    name: 'index-drops-chunked',
+    why: 'a reopened index takes an element of a chunk for a removed one, because it has no row',
+    only: 'combinations',
+    edits: [
+      {
+        file: 'lib/storage/replica/collections/index-recovery.ts',
+        find: 'if (withoutRow.size > 0 && (await',
+        replace: 'if (false && (await',
+      },
+    ],
+  },
 ];

@@ -3,6 +3,7 @@
 import { simulateAmnesia } from './amnesia.ts';
 import { simulateBootstrap } from './bootstrap.ts';
 import { simulateCarts } from './carts.ts';
+import { simulateCombinations } from './combinations.ts';
 import { simulateConsensus } from './consensus.ts';
 import { simulateCounters } from './counters.ts';
 import { simulateCrossGroup } from './cross-group.ts';
@@ -41,6 +42,8 @@ const workloads = {
   amnesia: simulateAmnesia,
   bootstrap: simulateBootstrap,
   carts: simulateCarts,
+  combinations: (seed: number) => simulateCombinations(seed, 1),
+  'combinations-ring': (seed: number) => simulateCombinations(seed, 3),
   consensus: simulateConsensus,
   counters: simulateCounters,
   'cross-group': simulateCrossGroup,

@@ -3,6 +3,7 @@
  *
  *   --seed S       first seed (default 1)
  *   --runs K       number of seeds to run (default 1 with --seed, otherwise 2000)
+ *   --workers K    number of processes (default one per core)
  *   --trace        print the full trace of each passing run
  *   --hash         print the hash of each trace, which is the same for a seed in every process
  *   --shrink       print the smallest plan that fails like this seed; --json adds it as JSON
@@ -12,6 +13,8 @@
  *                    changing: plans that change the ring
  *                    amnesia, carts, counters, multi-key, overwrites, queues, sessions, sloppy,
  *                      transfers, workers: application workloads (workload-harness.ts)
+ *                    combinations, combinations-ring: collection types, stored forms, expiry and
+ *                      crashes, on one node or three (combinations.ts)
  *                    linear: linearizability tests (linear-plan.ts); for a single scenario, use
  *                      linear-healthy, -crowd, -pauses, -restarts, -clocks or -distances
  *                    fencing, failovers, late-proposals: strict mode (strict-plan.ts)
@@ -33,6 +36,7 @@
  */
 
 import { spawnSync } from 'node:child_process';
+import { availableParallelism } from 'node:os';
 import { exitWithUsageError, parseOptions } from '../support/script-options.ts';
 import { applyMutant } from './apply-mutant.ts';
 import { Campaign, type CampaignSummary } from './campaign.ts';
@@ -54,6 +58,7 @@ const maxTraces = 2;
 const { values } = parseOptions(import.meta.url, {
   seed: { type: 'string' },
   runs: { type: 'string' },
+  workers: { type: 'string', default: `${availableParallelism()}` },
   mutant: { type: 'string' },
   mutants: { type: 'boolean', default: false },
   only: { type: 'string' },
@@ -67,6 +72,7 @@ const first = Number(values.seed ?? 1);
 const only = planKinds.find((kind) => kind === values.only);
 if (values.only !== only) exitWithUsageError(`--only takes one of ${planKinds.join(', ')}`);
 const runs = Number(values.runs ?? (values.seed === undefined ? 2000 : 1));
+const workers = Number(values.workers);
 
 const work = values.mutants ? checkMutants : values.shrink ? shrinkSeed : runSeeds;
 process.exitCode = await work();
@@ -80,6 +86,7 @@ async function runSeeds(): Promise<number> {
     mutant: values.mutant,
     only,
     maxFailures: 10,
+    workers,
   });
   const summary = await campaign.run((outcome) => {
     if (values.hash) console.log(`seed ${outcome.seed} hash ${outcome.hash}`);
@@ -172,7 +179,14 @@ async function detectMutant({
 }: Mutant): Promise<SimOutcome | undefined> {
   for (let left = budget, next = first; left > 0; ) {
     const failed: SimOutcome[] = [];
-    const campaign = new Campaign({ first: next, runs: left, mutant: name, only, maxFailures: 1 });
+    const campaign = new Campaign({
+      first: next,
+      runs: left,
+      mutant: name,
+      only,
+      maxFailures: 1,
+      workers,
+    });
     const summary = await campaign.run((outcome) => {
       if (outcome.failures.length > 0) failed.push(outcome);
     });
