@@ -25,7 +25,8 @@ function buildTable(polynomial: number): Uint32Array {
 }
 
 const ieee = buildTable(0xedb88320);
-const castagnoli = buildTable(0x82f63b78);
+const castagnoliPolynomial = 0x82f63b78;
+const castagnoli = buildTable(castagnoliPolynomial);
 
 /** Returns the unsigned CRC-32 of bytes[start .. end), continuing from `seed`. */
 export function computeCrc32(bytes: Buffer, start: number, end: number, seed: number): number {
@@ -35,6 +36,21 @@ export function computeCrc32(bytes: Buffer, start: number, end: number, seed: nu
 /** CRC-32C, with Castagnoli's polynomial. */
 export function computeCrc32c(bytes: Buffer, start: number, end: number, seed: number): number {
   return ~updateCrc(bytes, start, end, ~seed, castagnoli) >>> 0;
+}
+
+/**
+ * Returns the position of the one bit of bytes[0 .. end) whose flip gives them this CRC-32C, if there
+ * is one. A flip changes a CRC by a value that depends only on its distance from the end. Up to 256 MB,
+ * no other one or two flips change it by the same value.
+ */
+export function findFlippedBit(bytes: Buffer, end: number, crc: number): number | undefined {
+  const difference = computeCrc32c(bytes, 0, end, 0) ^ crc;
+  let change = 1;
+  for (let bit = 8 * end - 1; bit >= 0; bit -= 1) {
+    change = change & 1 ? (change >>> 1) ^ castagnoliPolynomial : change >>> 1;
+    if (change === difference) return bit;
+  }
+  return undefined;
 }
 
 function updateCrc(

@@ -193,6 +193,7 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
   const counted = { filter, observer: trees, slotCounts, discovery: new CollectionDiscovery() };
   let rollBack = (): void => {};
   let reopened = (): void => {};
+  let damaged = (): void => {};
   let checkSize = (): void => {};
   const store: Store = new Store(storage, system, {
     ...{ appendfsync: appendfsyncOf(config), salvages: config.flag('salvage') },
@@ -206,6 +207,7 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
     },
     onFence: () => rollBack(),
     onReopened: () => reopened(),
+    onDamage: () => damaged(),
   });
   const report = await store.open();
   clock.advanceTo(report.ceiling);
@@ -233,6 +235,7 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
   await replica.start();
   isReady.resolve();
   rollBack = () => replica.rollBack();
+  damaged = () => replica.damaged();
   reopened = () => {
     replica.reopened();
     topology.saveAgain();

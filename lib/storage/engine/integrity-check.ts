@@ -34,6 +34,8 @@ export class IntegrityCheck {
   /** Whether another scan must follow the current one. */
   #rescanRequested = false;
   degraded = false;
+  /** True from `suspect` until a scan has counted the lost records. */
+  isSuspect = false;
   lostRecords = 0;
 
   constructor(storage: Storage, system: System, commit: GroupCommit, options: ScanOptions) {
@@ -74,6 +76,12 @@ export class IntegrityCheck {
     this.start(check, () => {});
   }
 
+  /** Reports damage that may have cost records. A scan must follow. */
+  suspect(problem: string): void {
+    this.reportProblem(problem);
+    this.isSuspect = true;
+  }
+
   async stop(): Promise<void> {
     this.#rescanRequested = false;
     this.#scan?.stop();
@@ -95,6 +103,7 @@ export class IntegrityCheck {
     if (this.#scan !== scan) return;
     this.#scan = undefined;
     if (result !== undefined) this.#reportScanResult(result);
+    if (result !== undefined && !this.#rescanRequested) this.isSuspect = false;
     onResult({ intact: result !== undefined && !this.degraded });
     if (result !== undefined) await this.#applyCorrections(result, check);
     if (this.#rescanRequested) this.recount();

@@ -100,6 +100,11 @@ export interface Storage {
    * false if there was nothing to do. May overlap with other calls.
    */
   convertRows?(): Promise<boolean>;
+  /**
+   * Sets the listener for damage that may hide rows, but does not keep the engine from reading. The
+   * read that finds it fails with `io`, unless it scans a snapshot.
+   */
+  onDamage?(listener: (problem: string) => void): void;
   readonly files: DataFiles;
 }
 

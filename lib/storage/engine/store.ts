@@ -63,6 +63,8 @@ export interface StoreOptions {
   /** Called in the tick in which a batch fails, before its writers are notified. */
   onFence(): void;
   onReopened?(): void;
+  /** Called when a read finds damage that may have cost records, before a scan counts them. */
+  onDamage?(): void;
 }
 
 export type StoreState = 'ok' | 'checking' | 'degraded' | 'fenced';
@@ -151,12 +153,19 @@ export class Store {
       orphanedBytes: () => storage.orphanedBytes(),
       onReady: () => this.#endFence(),
     });
+    // The first scan covers any damage that is found before it ends.
+    this.verified.listen(() => storage.onDamage?.((problem) => this.#onDamage(problem)), noop);
   }
 
   get state(): StoreState {
     if (this.#phase === 'fenced') return 'fenced';
     if (this.#check.running) return 'checking';
     return this.#check.degraded || this.#reads.corrupt.count > 0 ? 'degraded' : 'ok';
+  }
+
+  /** True until a scan has found out whether records are lost, at startup or after new damage. */
+  get isUnverified(): boolean {
+    return this.verified.pending || this.#check.isSuspect;
   }
 
   get isCompacting(): boolean {
@@ -452,6 +461,12 @@ export class Store {
     const settle = (): void => this.verified.resolve(result);
     if (result.intact) this.#storage.files.remove(unverifiedMarkerFileName).then(settle, settle);
     else settle();
+  }
+
+  #onDamage(problem: string): void {
+    this.#check.suspect(problem);
+    this.#options.onDamage?.();
+    this.recount();
   }
 
   #beginFence(error: StoreError): void {

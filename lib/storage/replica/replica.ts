@@ -413,6 +413,12 @@ export class Replica {
     this.actors.renew();
   }
 
+  /** Call when rows may have vanished from the disk. Earlier comparisons with peers then prove nothing. */
+  damaged(): void {
+    this.#observer?.invalidate();
+    this.actors.renew();
+  }
+
   /**
    * Clears the caches after storage is reopened, because failed writes and flushes may have been
    * persisted after all.

@@ -10,13 +10,13 @@ import { isRefusedWith } from '../../../cluster/transport/transport.ts';
 import type { Store } from '../../../storage/engine/store.ts';
 
 export class DamageTracker {
-  readonly #store: Pick<Store, 'corruptRecords' | 'lostRecords' | 'verified'>;
+  readonly #store: Pick<Store, 'corruptRecords' | 'isUnverified' | 'lostRecords'>;
   /** The value of `count` before the latest anti-entropy exchanges with all other owners. */
   repairedCount = 0;
   /** Members whose latest ping reported possible damage. */
   readonly #members = new Set<number>();
 
-  constructor(store: Pick<Store, 'corruptRecords' | 'lostRecords' | 'verified'>) {
+  constructor(store: Pick<Store, 'corruptRecords' | 'isUnverified' | 'lostRecords'>) {
     this.#store = store;
   }
 
@@ -26,10 +26,10 @@ export class DamageTracker {
   }
 
   /**
-   * True if there is unrepaired damage, or if the startup check is still running and may find some.
+   * True if there is unrepaired damage, or if a storage check is running and may find some.
    */
   get isPossible(): boolean {
-    return this.#store.verified.pending || this.count > this.repairedCount;
+    return this.#store.isUnverified || this.count > this.repairedCount;
   }
 
   updateMember(member: number, isPossible: boolean): void {

@@ -255,6 +255,10 @@ export class InlineEngine implements StorageEngine {
     return this.#engine.sizeBytes();
   }
 
+  onDamage(listener: (problem: string) => void): void {
+    this.#engine.onDamage?.(listener);
+  }
+
   orphanedBytes(): Promise<number> {
     return this.#engine.orphanedBytes();
   }

@@ -4,7 +4,16 @@
  * directory is synced. Callers must not write the same file concurrently.
  */
 
-import { fdatasync, fsync, write, writeSync } from 'node:fs';
+import {
+  closeSync,
+  fdatasync,
+  fstatSync,
+  fsync,
+  openSync,
+  readSync,
+  write,
+  writeSync,
+} from 'node:fs';
 import {
   type FileHandle,
   mkdir,
@@ -38,6 +47,28 @@ const minFreeInodes = 32;
 /** Number of inodes to reserve, which is enough to open storage for reads. */
 const reservedInodes = 12;
 
+/** A file to which another thread appends. Its end is in the page cache, so reads are synchronous. */
+export class GrowingFile {
+  readonly #fd: number;
+  readonly #probe = Buffer.alloc(1);
+
+  constructor(fd: number) {
+    this.#fd = fd;
+  }
+
+  isLongerThan(bytes: number): boolean {
+    return readSync(this.#fd, this.#probe, 0, 1, bytes) > 0;
+  }
+
+  readFrom(offset: number): Buffer {
+    return readRange(this.#fd, offset, fstatSync(this.#fd).size - offset);
+  }
+
+  close(): void {
+    closeSync(this.#fd);
+  }
+}
+
 export class DiskFiles implements DataFiles {
   readonly #directory: string;
   readonly #slowAppend: SlowAppendState;
@@ -56,6 +87,42 @@ export class DiskFiles implements DataFiles {
   /** Returns the file size, or undefined if the file does not exist. */
   async size(name: string): Promise<number | undefined> {
     return (await ignoreMissing(stat(join(this.#directory, name)), undefined))?.size;
+  }
+
+  /** Reads up to `length` bytes. Returns undefined if the file does not exist. */
+  readAt(name: string, offset: number, length: number): Promise<Buffer | undefined> {
+    const bytes = Buffer.allocUnsafeSlow(length);
+    const read = withFile(join(this.#directory, name), 'r', async (file) =>
+      bytes.subarray(0, (await file.read(bytes, 0, length, offset)).bytesRead),
+    );
+    return ignoreMissing(read, undefined);
+  }
+
+  readAtSync(name: string, offset: number, length: number): Buffer | undefined {
+    return this.#withFileSync(name, 'r', (fd) => readRange(fd, offset, length));
+  }
+
+  /** Overwrites one byte in place, unless the file does not exist. Does not sync it. */
+  patchSync(name: string, offset: number, byte: number): void {
+    this.#withFileSync(name, 'r+', (fd) => writeSync(fd, Buffer.of(byte), 0, 1, offset));
+  }
+
+  #withFileSync<T>(name: string, flags: 'r' | 'r+', use: (fd: number) => T): T | undefined {
+    try {
+      const fd = openSync(`${this.#directory}/${name}`, flags);
+      try {
+        return use(fd);
+      } finally {
+        closeSync(fd);
+      }
+    } catch (error) {
+      if (isMissing(error)) return undefined;
+      throw toStoreError(error);
+    }
+  }
+
+  follow(name: string): GrowingFile {
+    return new GrowingFile(openSync(join(this.#directory, name), 'r'));
   }
 
   async *readChunks(name: string, bytes: number): AsyncGenerator<Buffer> {
@@ -404,7 +471,17 @@ async function ignoreMissing<T, U>(work: Promise<T>, fallback: U): Promise<T | U
   try {
     return await work;
   } catch (error) {
-    if (isError(error) && 'code' in error && error.code === 'ENOENT') return fallback;
+    if (isMissing(error)) return fallback;
     throw toStoreError(error);
   }
+}
+
+function isMissing(error: unknown): boolean {
+  return isError(error) && 'code' in error && error.code === 'ENOENT';
+}
+
+function readRange(fd: number, offset: number, length: number): Buffer {
+  const bytes = Buffer.allocUnsafeSlow(length);
+  const read = readSync(fd, bytes, 0, length, offset);
+  return read === length ? bytes : bytes.subarray(0, read);
 }

@@ -14,24 +14,40 @@ import type { DataFiles } from '../storage.ts';
 import type { DiskFiles } from './disk-files.ts';
 import { findDuplicateLogRecord } from './duplicate-records.ts';
 import { LevelCorruptionError } from './level-coding.ts';
-import { type LiveTable, Manifest } from './manifest.ts';
+import { type LiveTable, Manifest, tableFileName } from './manifest.ts';
 import { checkTable } from './table-check.ts';
 
 /** Databases up to this size are always checked in full, which takes about a second. */
 const maxFullCheckBytes = 512 * 1024 * 1024;
 
+interface FileCheckOptions {
+  readonly fullCheck: boolean;
+  readonly stoppedCleanly: boolean;
+  /** Corrects single flipped bits in a table. */
+  correct?(table: LiveTable): Promise<void>;
+}
+
 /** Throws `cannot-open` if the files in the LevelDB directory are unsafe to open. */
 export async function checkLevelFiles(
   files: Pick<DiskFiles, 'names' | 'read' | 'size'>,
-  { fullCheck, stoppedCleanly }: { readonly fullCheck: boolean; readonly stoppedCleanly: boolean },
+  { fullCheck, stoppedCleanly, correct }: FileCheckOptions,
 ): Promise<void> {
   const manifest = await readManifest(files);
   if (manifest === undefined) return assertNoDatabase(files);
   await checkLogs(files, stoppedCleanly ? manifest.logNumber : undefined);
   const { tables } = manifest;
   const totalBytes = tables.reduce((sum, { bytes }) => sum + bytes, 0);
-  const check = totalBytes > maxFullCheckBytes && !fullCheck ? checkLength : checkContents;
-  for (const table of tables) await check(files, table);
+  for (const table of tables) await checkLength(files, table);
+  if (totalBytes > maxFullCheckBytes && !fullCheck) return;
+  const damaged: LiveTable[] = [];
+  for (const table of tables)
+    if (!isIntact(await readTable(files, table), table)) damaged.push(table);
+  // A salvage may follow, which would drop the entries that can be corrected.
+  for (const table of damaged) await correct?.(table);
+  for (const table of damaged) {
+    const file = await readTable(files, table);
+    failOpenOnCorruption(tableFileName(table), () => checkTable(file, table));
+  }
 }
 
 /** Reads the current MANIFEST. Returns undefined if the database does not exist yet. */
@@ -93,15 +109,20 @@ async function checkLength(files: Pick<DiskFiles, 'size'>, table: LiveTable): Pr
   if (bytes !== table.bytes) throw levelFileError(name, 'its length is wrong');
 }
 
-function tableFileName({ number }: LiveTable): string {
-  return `${String(number).padStart(6, '0')}.ldb`;
-}
-
-async function checkContents(files: Pick<DataFiles, 'read'>, table: LiveTable): Promise<void> {
+async function readTable(files: Pick<DataFiles, 'read'>, table: LiveTable): Promise<Buffer> {
   const name = tableFileName(table);
   const file = await files.read(name);
   if (file === undefined) throw levelFileError(name, 'it is missing');
-  failOpenOnCorruption(name, () => checkTable(file, table));
+  return file;
+}
+
+function isIntact(file: Buffer, table: LiveTable): boolean {
+  try {
+    return checkTable(file, table);
+  } catch (error) {
+    if (!(error instanceof LevelCorruptionError)) throw error;
+    return false;
+  }
 }
 
 /**

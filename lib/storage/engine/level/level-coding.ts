@@ -20,10 +20,11 @@ export class LevelCorruptionError extends Error {
 /** A sequential reader. Returned buffers share memory with the input. */
 export class LevelReader {
   readonly #bytes: Buffer;
-  #at = 0;
+  #at: number;
 
-  constructor(bytes: Buffer) {
+  constructor(bytes: Buffer, at = 0) {
     this.#bytes = bytes;
+    this.#at = at;
   }
 
   get at(): number {
@@ -70,10 +71,17 @@ export class LevelReader {
   }
 }
 
+const maskDelta = 0xa282ead8;
+
 /** The checksum of bytes[start .. end) as LevelDB stores it. */
 export function maskedChecksum(bytes: Buffer, start: number, end: number): number {
   const crc = computeCrc32c(bytes, start, end, 0);
-  return (((crc >>> 15) | (crc << 17)) + 0xa282ead8) >>> 0;
+  return (((crc >>> 15) | (crc << 17)) + maskDelta) >>> 0;
+}
+
+export function unmaskChecksum(masked: number): number {
+  const rotated = masked - maskDelta;
+  return ((rotated >>> 17) | (rotated << 15)) >>> 0;
 }
 
 /** True if the checksum stored at `sumAt` matches bytes[start .. end). */

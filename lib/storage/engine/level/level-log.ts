@@ -26,12 +26,14 @@ export class LevelLogReader {
   /** Fragments of the record being reassembled. */
   #fragments: Buffer[] | undefined;
   #hasEnded = false;
+  /** The offset in its piece at which the latest record ended. */
+  recordEnd = 0;
 
   /**
    * Yields the records that end in `piece`; some share its memory. Throws `LevelCorruptionError`.
    */
-  *records(piece: Buffer): Generator<Buffer> {
-    let at = 0;
+  *records(piece: Buffer, from = 0): Generator<Buffer> {
+    let at = from;
     for (;;) {
       if (logBlockBytes - (at % logBlockBytes) < fragmentHeaderBytes)
         at += logBlockBytes - (at % logBlockBytes);
@@ -47,8 +49,10 @@ export class LevelLogReader {
         return;
       }
       const record = this.#reassemble(piece[at + fragmentTypeOffset], piece.subarray(start, end));
-      if (record !== undefined) yield record;
       at = end;
+      if (record === undefined) continue;
+      this.recordEnd = end;
+      yield record;
     }
   }
 

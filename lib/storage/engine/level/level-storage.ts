@@ -9,8 +9,7 @@
  *   175 MB with the defaults, and a read takes about 40 us instead of 10.
  * - LevelDB closes a full log without syncing it, so a synced batch in the next log could be
  *   durable while earlier batches are not. `batch` therefore syncs the older logs itself.
- * - A synchronous read of cached data takes 3 us, a third of an asynchronous read, but on a cold
- *   disk it blocks the whole node. The average read latency determines which kind is used.
+ * - LevelDB does not verify its block checksums, so `table-guard.ts` does that for every read.
  */
 
 import { join } from 'node:path';
@@ -45,17 +44,12 @@ import {
   toStoreError,
 } from './disk-files.ts';
 import { checkLevelFiles, manifestName, readManifest } from './engine-check.ts';
-import {
-  fromLevelValue,
-  type Level,
-  LevelCursor,
-  LevelView,
-  readAsync,
-  toLevelValue,
-} from './level-view.ts';
+import { type Level, LevelCursor, LevelView, OpenLevel, toLevelValue } from './level-view.ts';
+import { LiveTables } from './live-tables.ts';
 import { compactionPendingFileName, salvage } from './salvage.ts';
 import { shortenManifest } from './shorten-manifest.ts';
 import { ShutdownInventory } from './shutdown-inventory.ts';
+import { TableGuard } from './table-guard.ts';
 
 const levelOptions = {
   keyEncoding: 'buffer',
@@ -76,18 +70,6 @@ const levelOptions = {
   writeBufferSize: 8 * 1024 * 1024,
 } as const;
 
-/** If synchronous reads take longer than this on average, asynchronous ones are cheaper. */
-const coldReadMs = 0.1;
-/**
- * Weight of each sample in the moving average of read latency. Samples are capped so that a single
- * stall does not switch the read mode.
- */
-const readWeight = 1 / 16;
-const maxReadMs = 0.5;
-/**
- * While the disk is cold, one in this many reads is synchronous, to detect when it has warmed up.
- */
-const readsPerProbe = 32;
 /** Maximum number of bytes read from LevelDB's LOG file. Opening the database logs far less. */
 const maxEngineLogBytes = 1024 * 1024;
 /** LevelDB compacts level 1 until it is below this size. */
@@ -107,13 +89,12 @@ export class LevelStorage implements StorageEngine {
   readonly #salvages: boolean;
   readonly #inventory: ShutdownInventory;
   readonly #throttle = new CompactionThrottle(() => this.#levelZeroTables());
-  #level: Level | undefined;
+  readonly #guard: TableGuard;
+  #open: OpenLevel | undefined;
   #checked = false;
   /** Descriptions of the corruption that required a salvage, to be reported by `open`. */
   readonly #damage: string[] = [];
   #unsynced = false;
-  #readMeanMs = 0;
-  #readsSinceProbe = 0;
 
   /**
    * With `salvages`, corrupt files are rebuilt from their readable contents instead of failing the
@@ -131,13 +112,14 @@ export class LevelStorage implements StorageEngine {
     this.files = new DiskFiles(directory);
     const engineFiles = new DiskFiles(this.#levelDirectory);
     this.#inventory = new ShutdownInventory(this.files, engineFiles, system.hashes.crc32);
+    this.#guard = new TableGuard(engineFiles, system);
   }
 
   async open(
     _onFailure: StorageFailureHandler = noop,
     purpose: OpenMode = 'writes',
   ): Promise<OpenResult> {
-    if (this.#level !== undefined) throw new StoreError('locked');
+    if (this.#open !== undefined) throw new StoreError('locked');
     await this.#prepare();
     await this.#checkOnce();
     if (purpose === 'reads') await this.#removeOrphanedTables();
@@ -148,7 +130,11 @@ export class LevelStorage implements StorageEngine {
       if (created) await this.#syncNewDatabase(level);
       await this.#compactAfterSalvage(level);
       const dropped = [...this.#damage.splice(0), ...(await this.#readDataLossMessages())];
-      this.#level = level;
+      const engineFiles = new DiskFiles(this.#levelDirectory);
+      const tables = new LiveTables(
+        engineFiles.follow((await manifestName(engineFiles)) as string),
+      );
+      this.#open = new OpenLevel(level, this.#guard, tables, this.#system);
       this.#unsynced = true;
       return { created, dropped };
     } catch (error) {
@@ -158,8 +144,8 @@ export class LevelStorage implements StorageEngine {
   }
 
   async close(): Promise<void> {
-    const level = this.#level;
-    this.#level = undefined;
+    const level = this.#open;
+    this.#open = undefined;
     try {
       await level?.close();
     } catch (error) {
@@ -183,28 +169,18 @@ export class LevelStorage implements StorageEngine {
   recent(): undefined {}
 
   get(key: Buffer, isUrgent = false): MaybePromise<Buffer | undefined> {
-    const level = this.#requireOpen();
-    this.#readsSinceProbe += 1;
-    const isCold = this.#readMeanMs > coldReadMs && this.#readsSinceProbe < readsPerProbe;
-    if (isCold && !isUrgent) return readAsync(level, key);
-    this.#readsSinceProbe = 0;
-    const startMs = this.#system.clock.monotonicMs();
-    try {
-      const value = level.getSync(key);
-      return value && fromLevelValue(value);
-    } catch (error) {
-      throw toStoreError(error);
-    } finally {
-      const tookMs = this.#system.clock.monotonicMs() - startMs;
-      this.#readMeanMs += (Math.min(tookMs, maxReadMs) - this.#readMeanMs) * readWeight;
-    }
+    return this.#requireOpen().get(key, isUrgent);
+  }
+
+  onDamage(listener: (problem: string) => void): void {
+    this.#guard.onDamage = listener;
   }
 
   async batch(changes: readonly RowChange[], sync: boolean): Promise<void> {
     const pauseMs = this.#throttle.takeDelayMs();
     if (pauseMs > 0) await sleepFor(this.#system.timers, pauseMs);
     try {
-      const batch = this.#requireOpen().batch();
+      const batch = this.#requireOpen().level.batch();
       let bytes = 0;
       for (const { key, row } of changes) {
         if (batch.length > 0 && batch.length % changesPerSlice === 0)
@@ -226,7 +202,7 @@ export class LevelStorage implements StorageEngine {
   }
 
   #levelZeroTables(): number {
-    return Number(this.#level?.getProperty('leveldb.num-files-at-level0') ?? 0);
+    return Number(this.#open?.level.getProperty('leveldb.num-files-at-level0') ?? 0);
   }
 
   /** Syncs LevelDB's logs. All other data is in tables, which LevelDB has already synced. */
@@ -249,7 +225,7 @@ export class LevelStorage implements StorageEngine {
 
   async compact({ from, to }: KeyRange): Promise<void> {
     try {
-      await this.#requireOpen().compactRange(from, to);
+      await this.#requireOpen().level.compactRange(from, to);
     } catch (error) {
       throw toStoreError(error);
     }
@@ -277,7 +253,7 @@ export class LevelStorage implements StorageEngine {
   #upperLevelBytes(): number {
     // The columns of this table start with the level, its number of files and its megabytes.
     const levels = this.#requireOpen()
-      .getProperty('leveldb.stats')
+      .level.getProperty('leveldb.stats')
       .matchAll(/^ +[01] +\d+ +(\d+) /gm);
     return [...levels].reduce((sum, [, megabytes]) => sum + Number(megabytes) * 2 ** 20, 0);
   }
@@ -302,9 +278,9 @@ export class LevelStorage implements StorageEngine {
     return totalBytes(engineFiles, await orphanedTables(engineFiles));
   }
 
-  #requireOpen(): Level {
-    if (this.#level === undefined) throw new StoreError('closed');
-    return this.#level;
+  #requireOpen(): OpenLevel {
+    if (this.#open === undefined) throw new StoreError('closed');
+    return this.#open;
   }
 
   /**
@@ -322,6 +298,7 @@ export class LevelStorage implements StorageEngine {
       await checkLevelFiles(engineFiles, {
         fullCheck: !stoppedCleanly && diedUnverified,
         stoppedCleanly,
+        correct: (table) => this.#guard.correct(table),
       });
     } catch (error) {
       // If another process has the database open, its files change during the check. Report the

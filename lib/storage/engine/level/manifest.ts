@@ -8,6 +8,7 @@
  * MANIFEST. Source: LevelDB's db/version_edit.cc and db/version_set.cc.
  */
 import { fromMapKey, mapKey } from '../../../base/bytes.ts';
+import { noop } from '../../../base/maybe-promise.ts';
 import {
   internalKeyTagBytes,
   LevelCorruptionError,
@@ -51,6 +52,7 @@ interface ManifestState {
   readonly pointers: Map<number, string>;
   /** The latest value of each other field, by tag. */
   readonly values: Map<number, string>;
+  onTable(number: number): void;
 }
 
 const keepValue =
@@ -77,12 +79,14 @@ const fieldReaders: Readonly<Record<number, FieldReader>> = {
     );
   },
   /** Moving a table to another level deletes it and then adds it within one edit. */
-  [versionEditTags.deletedFile]: (edit, { tables }) => {
+  [versionEditTags.deletedFile]: (edit, { tables, onTable }) => {
     edit.varint();
-    tables.delete(edit.varint());
+    const number = edit.varint();
+    tables.delete(number);
+    onTable(number);
   },
   /** Level, number, size, first and last key. */
-  [versionEditTags.newFile]: (edit, { tables }) => {
+  [versionEditTags.newFile]: (edit, { tables, onTable }) => {
     let number = 0;
     const text = edit.capture(() => {
       edit.varint();
@@ -92,19 +96,39 @@ const fieldReaders: Readonly<Record<number, FieldReader>> = {
       skipInternalKey(edit);
     });
     tables.set(number, text);
+    onTable(number);
   },
 };
 
 export class Manifest {
   readonly #log = new LevelLogReader();
-  readonly #state: ManifestState = { tables: new Map(), pointers: new Map(), values: new Map() };
+  readonly #state: ManifestState;
+
+  /** `onTable` is called for each table that an edit adds or deletes. */
+  constructor(onTable: (number: number) => void = noop) {
+    this.#state = { tables: new Map(), pointers: new Map(), values: new Map(), onTable };
+  }
 
   /**
    * Parses the next piece of the file. All pieces except the last must consist of whole blocks.
    * Throws `LevelCorruptionError`.
    */
   feed(piece: Buffer): void {
-    for (const record of this.#log.records(piece)) {
+    this.#apply(this.#log.records(piece));
+  }
+
+  /**
+   * Like `feed`, for a file that is still growing. `piece` starts at a block, and an edit starts at
+   * `from`. Returns the offset after the last complete edit.
+   */
+  feedFrom(piece: Buffer, from: number): number {
+    const log = new LevelLogReader();
+    this.#apply(log.records(piece, from));
+    return Math.max(from, log.recordEnd);
+  }
+
+  #apply(records: Iterable<Buffer>): void {
+    for (const record of records) {
       const edit = new LevelReader(record);
       while (!edit.ended) {
         const apply = fieldReaders[edit.varint()];
@@ -134,18 +158,12 @@ export class Manifest {
   }
 
   get tables(): readonly LiveTable[] {
-    return [...this.#state.tables.values()].map((text) => {
-      const edit = new LevelReader(fromMapKey(text));
-      const level = edit.varint();
-      const number = edit.varint();
-      return {
-        level,
-        number,
-        bytes: edit.varint(),
-        smallest: edit.string(),
-        largest: edit.string(),
-      };
-    });
+    return [...this.#state.tables.values()].map(decodeTable);
+  }
+
+  table(number: number): LiveTable | undefined {
+    const text = this.#state.tables.get(number);
+    return text === undefined ? undefined : decodeTable(text);
   }
 
   /** Adds a table, replacing any table with the same number. */
@@ -174,4 +192,14 @@ export class Manifest {
 function skipInternalKey(edit: LevelReader): void {
   if (edit.string().length < internalKeyTagBytes)
     throw new LevelCorruptionError('a key is too short');
+}
+
+function decodeTable(text: string): LiveTable {
+  const edit = new LevelReader(fromMapKey(text));
+  const [level, number, bytes] = [edit.varint(), edit.varint(), edit.varint()];
+  return { level, number, bytes, smallest: edit.string(), largest: edit.string() };
+}
+
+export function tableFileName({ number }: LiveTable): string {
+  return `${String(number).padStart(6, '0')}.ldb`;
 }

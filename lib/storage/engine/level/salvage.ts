@@ -19,7 +19,7 @@ import {
   LevelWriter,
 } from './level-coding.ts';
 import { encodeLevelLog } from './level-log.ts';
-import { type LiveTable, Manifest, versionEditTags } from './manifest.ts';
+import { type LiveTable, Manifest, tableFileName, versionEditTags } from './manifest.ts';
 import { encodeLevelTable, readableEntries } from './salvaged-table.ts';
 import { checkTable } from './table-check.ts';
 
@@ -100,7 +100,7 @@ async function repairTable(
   manifest: Manifest,
   table: LiveTable,
 ): Promise<number> {
-  const name = `${String(table.number).padStart(6, '0')}.ldb`;
+  const name = tableFileName(table);
   const file = (await files.read(name)) ?? emptyBytes;
   if (isSafeToOpen(file, table)) return 0;
   const { level, smallest, largest } = table;

@@ -22,7 +22,7 @@ import {
 } from './level-coding.ts';
 import type { LiveTable } from './manifest.ts';
 
-interface BlockHandle {
+export interface BlockHandle {
   readonly offset: number;
   readonly size: number;
 }
@@ -39,8 +39,11 @@ export const wordBytes = 4;
 /** LevelDB's value types are 0 (deletion) and 1 (value). */
 export const maxValueType = 1;
 
-/** Throws `LevelCorruptionError` if the table is unsafe to open. `file` holds the entire table. */
-export function checkTable(file: Buffer, table: LiveTable): void {
+/**
+ * Throws `LevelCorruptionError` if the table is unsafe to open, and returns false if a data block
+ * fails its checksum. `file` holds the entire table.
+ */
+export function checkTable(file: Buffer, table: LiveTable): boolean {
   if (file.length !== table.bytes) throw new LevelCorruptionError('its length is wrong');
   const footer = new LevelReader(file.subarray(-footerBytes, -tableMagic.length));
   if (file.length < footerBytes || !file.subarray(-tableMagic.length).equals(tableMagic)) {
@@ -50,19 +53,21 @@ export function checkTable(file: Buffer, table: LiveTable): void {
   const index = verifiedBlock(file, readHandle(footer));
   for (const { value } of blockEntries(meta))
     verifiedBlock(file, readHandle(new LevelReader(value)));
-  checkData(file, table, [...blockEntries(index)]);
+  return checkData(file, table, [...blockEntries(index)]);
 }
 
 /**
  * Checks the key order in data blocks that fail their checksum. The table's bounds come from the
  * manifest, and block boundaries from the index.
  */
-function checkData(file: Buffer, table: LiveTable, index: readonly TableEntry[]): void {
+function checkData(file: Buffer, table: LiveTable, index: readonly TableEntry[]): boolean {
+  let areIntact = true;
   let previousKey: Buffer | undefined;
   for (const [position, { key, value }] of index.entries()) {
     const handle = readHandle(new LevelReader(value));
     const block = blockAt(file, handle);
     if (!isIntact(file, handle)) {
+      areIntact = false;
       const keys = checkedKeys(block);
       const first = previousKey ?? table.smallest;
       const last = position === index.length - 1 ? table.largest : key;
@@ -76,6 +81,13 @@ function checkData(file: Buffer, table: LiveTable, index: readonly TableEntry[])
     }
     previousKey = key;
   }
+  return areIntact;
+}
+
+/** Throws `LevelCorruptionError` if LevelDB cannot parse the block at the start of `bytes`. */
+export function checkDamagedBlock(bytes: Buffer, size: number): void {
+  if (bytes[size] !== 0) throw new LevelCorruptionError('a block is compressed');
+  checkedKeys(bytes.subarray(0, size));
 }
 
 function checkedKeys(block: Buffer): { readonly first: Buffer; readonly last: Buffer } {
@@ -96,7 +108,7 @@ function checkedKeys(block: Buffer): { readonly first: Buffer; readonly last: Bu
   return { first, last };
 }
 
-function readHandle(reader: LevelReader): BlockHandle {
+export function readHandle(reader: LevelReader): BlockHandle {
   return { offset: reader.varint(), size: reader.varint() };
 }
 
@@ -126,7 +138,7 @@ function verifiedBlock(file: Buffer, handle: BlockHandle): Buffer {
  * key suffix, value), then the suffix and value. An entry at a restart point shares no prefix. The
  * block ends with the restart offsets and their count.
  */
-function* blockEntries(block: Buffer): Generator<TableEntry> {
+export function* blockEntries(block: Buffer): Generator<TableEntry> {
   if (block.length < wordBytes) throw new LevelCorruptionError('a block is too short');
   const restartsCount = block.readUInt32LE(block.length - wordBytes);
   const restartsAt = block.length - wordBytes * (1 + restartsCount);

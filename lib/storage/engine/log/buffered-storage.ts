@@ -273,6 +273,10 @@ export class BufferedStorage implements Storage {
     return (await this.#engine.sizeBytes()) + (this.#state?.log.bytes ?? 0);
   }
 
+  onDamage(listener: (problem: string) => void): void {
+    this.#engine.onDamage?.(listener);
+  }
+
   orphanedBytes(): Promise<number> {
     return this.#engine.orphanedBytes();
   }

@@ -122,6 +122,10 @@ export class ReopeningEngine implements Storage {
     return this.#engine.sizeBytes();
   }
 
+  onDamage(listener: (problem: string) => void): void {
+    this.#engine.onDamage?.(listener);
+  }
+
   orphanedBytes(): Promise<number> {
     return this.#engine.orphanedBytes();
   }

@@ -1,0 +1,178 @@
+/**
+ * Verifies the checksums of the table blocks that LevelDB is about to read, because its binding
+ * cannot make it do so (rule: storage verification). A flipped bit in a key, a length, an index or a
+ * filter would otherwise hide rows, uncover replaced ones or abort the process, and no row checksum
+ * would show it.
+ *
+ * A single flipped bit is corrected in the file. LevelDB maps its tables, so it sees that at once.
+ * After wider damage, a data block that LevelDB can still parse is reported once and then left to the
+ * checks in `store.ts`. Any other block fails the reads that need it.
+ */
+import { sameBytes } from '../../../base/bytes.ts';
+import { StoreError } from '../../../base/errors.ts';
+import { andThen } from '../../../base/maybe-promise.ts';
+import type { System } from '../../../base/runtime/interfaces.ts';
+import type { DiskFiles } from './disk-files.ts';
+import { LevelCorruptionError } from './level-coding.ts';
+import type { SortedRun } from './live-tables.ts';
+import { type LiveTable, tableFileName } from './manifest.ts';
+import { ReadLatency } from './read-latency.ts';
+import { type BlockHandle, checkDamagedBlock } from './table-check.ts';
+import {
+  bloomHash,
+  compareUserKey,
+  correctTable,
+  endOf,
+  findFirst,
+  type Reads,
+  readTableIndex,
+  runReads,
+  type TableFile,
+  type TableIndex,
+  verifyBlock,
+} from './table-reader.ts';
+
+/**
+ * Indexes and filters are too large to verify for every read. Damage on the disk shows only when the
+ * kernel reads a page again, and it keeps a page that is in use for much longer than this.
+ */
+const indexTrustMs = 250;
+const maxIndexBytes = 8 * 1024 * 1024;
+
+/** A compaction has replaced the table, so LevelDB no longer reads it. */
+class TableDeleted extends Error {}
+
+export class TableGuard {
+  /** Called once for each damaged block that is left to LevelDB. Without it, no read fails for that. */
+  onDamage: ((problem: string) => void) | undefined;
+  /** The number of bits corrected so far. */
+  corrections = 0;
+  readonly #files: DiskFiles;
+  readonly #system: Pick<System, 'clock' | 'log'>;
+  readonly #latency: ReadLatency;
+  readonly #indexes = new Map<number, TableIndex>();
+  #indexBytes = 0;
+  #indexesSinceMs = 0;
+  /** One entry for each damaged block that was found. */
+  readonly #reported = new Set<string>();
+
+  constructor(files: DiskFiles, system: Pick<System, 'clock' | 'log'>) {
+    this.#files = files;
+    this.#system = system;
+    this.#latency = new ReadLatency(system.clock);
+  }
+
+  /** Corrects what it can in a table of a closed database. */
+  async correct(table: LiveTable): Promise<void> {
+    try {
+      await runReads(correctTable(this.#open(table, false)));
+    } catch (error) {
+      if (!(error instanceof LevelCorruptionError)) throw error;
+    }
+  }
+
+  /** Verifies the blocks that may hold a key. See `Storage.get` for `isUrgent`. */
+  *checkKey(runs: readonly SortedRun[], key: Buffer, isUrgent: boolean): Reads<void> {
+    const hash = bloomHash(key);
+    for (const run of runs) {
+      for (let at = firstTableFrom(run, key); at < run.length; at += 1) {
+        const table = run[at] as LiveTable;
+        if (compareUserKey(table.smallest, key) > 0) break;
+        const index = yield* this.indexOf(table, isUrgent);
+        // The versions of one key can span several blocks.
+        for (let next = index?.seek(key) ?? 0; index && next < index.blocks; next += 1) {
+          const block = index.block(next);
+          if (index.mayHold(block, hash)) yield* this.checkBlocks(table, [block], { isUrgent });
+          if (!sameBytes(block.limit, key)) break;
+        }
+      }
+    }
+  }
+
+  /** Returns undefined if the table has been deleted. */
+  *indexOf(table: LiveTable, isUrgent = false): Reads<TableIndex | undefined> {
+    const nowMs = this.#system.clock.monotonicMs();
+    if (nowMs > this.#indexesSinceMs + indexTrustMs || this.#indexBytes > maxIndexBytes) {
+      this.#indexes.clear();
+      this.#indexBytes = 0;
+      this.#indexesSinceMs = nowMs;
+    }
+    const known = this.#indexes.get(table.number);
+    if (known !== undefined) return known;
+    try {
+      const index = yield* readTableIndex(this.#open(table, isUrgent));
+      this.#indexes.set(table.number, index);
+      this.#indexBytes += index.bytes;
+      return index;
+    } catch (error) {
+      return ignoreDeleted(table, error);
+    }
+  }
+
+  /** Verifies adjacent blocks. A scan that `verifiesRows` itself must get past a damaged one. */
+  *checkBlocks(
+    table: LiveTable,
+    blocks: readonly BlockHandle[],
+    { isUrgent = false, verifiesRows = false },
+  ): Reads<void> {
+    const file = this.#open(table, isUrgent);
+    const start = Math.min(...blocks.map(({ offset }) => offset));
+    try {
+      const bytes = yield file.read(start, Math.max(...blocks.map(endOf)) - start);
+      for (const block of blocks) {
+        const stored = bytes.subarray(block.offset - start);
+        if (verifyBlock(file, block, stored)) continue;
+        checkDamagedBlock(stored, block.size);
+        this.#report(`level/${tableFileName(table)} is damaged at ${block.offset}`, verifiesRows);
+      }
+    } catch (error) {
+      ignoreDeleted(table, error);
+    }
+  }
+
+  #report(problem: string, verifiesRows: boolean): void {
+    if (this.#reported.has(problem)) return;
+    this.#reported.add(problem);
+    if (this.onDamage === undefined) return;
+    this.onDamage(problem);
+    // The reader may already have decided to rely on this node's copy.
+    if (!verifiesRows) throw new StoreError('io', problem);
+  }
+
+  #open(table: LiveTable, isUrgent: boolean): TableFile {
+    const name = tableFileName(table);
+    const whole = (length: number) => (bytes: Buffer | undefined) => {
+      if (bytes === undefined) throw new TableDeleted();
+      if (bytes.length < length) throw new LevelCorruptionError('its length is wrong');
+      return bytes;
+    };
+    return {
+      table,
+      read: (offset, length) => {
+        const read = this.#latency.allowsSync(isUrgent)
+          ? this.#latency.measure(() => this.#files.readAtSync(name, offset, length))
+          : this.#files.readAt(name, offset, length);
+        return andThen(read, whole(length));
+      },
+      correct: (offset, byte) => {
+        this.#files.patchSync(name, offset, byte);
+        this.corrections += 1;
+        this.#system.log.warning('corrected a flipped bit in a storage file; check the hardware', {
+          file: `level/${name}`,
+          offset,
+        });
+      },
+    };
+  }
+}
+
+/** Returns the position of the first table that has keys from `key` on, or the length of the run. */
+export function firstTableFrom(run: SortedRun, key: Buffer): number {
+  return findFirst(run.length, (at) => compareUserKey((run[at] as LiveTable).largest, key) >= 0);
+}
+
+function ignoreDeleted(table: LiveTable, error: unknown): undefined {
+  if (error instanceof TableDeleted) return undefined;
+  if (!(error instanceof LevelCorruptionError)) throw error;
+  throw new StoreError('corrupt', `level/${tableFileName(table)} is damaged (${error.message})`);
+}
