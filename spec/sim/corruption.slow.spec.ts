@@ -284,6 +284,47 @@ describe('a single node with a corrupt row', () => {
     });
   }
 
+  for (const line of [
+    `RENAME ${key} other`,
+    `COPY ${key} other REPLACE`,
+    `SUNIONSTORE other ${key}`,
+    `SORT ${key} ALPHA STORE other`,
+    `SPOP ${key} 5`,
+    `SREM ${key} a`,
+    `EVAL redis.call('SMEMBERS',KEYS[1]);redis.call('DEL',KEYS[1]) 1 ${key}`,
+    `EVAL redis.call('SCARD',KEYS[1]);return(redis.pcall('DEL',KEYS[1])) 1 ${key}`,
+    `EVAL redis.call('SCARD',KEYS[1]);return(redis.pcall('SET','other',1)) 1 ${key}`,
+    `EVAL return(redis.pcall('SPOP',KEYS[1])) 1 ${key}`,
+  ]) {
+    it(`refuses to move or empty a collection with a corrupt element: ${line}`, async () => {
+      const setup = [`SADD ${key} a b`, 'SADD other c'];
+      const { ring, rows, flip } = await createUncachedKey(1, setup);
+      flip(rows[2]);
+      const [refusal] = await runCommands(ring, 0, [line]);
+      expect(refusal).to.match(/UNAVAILABLE a collection has corrupt elements/);
+      const reads = [`SMEMBERS ${key}`, 'SMEMBERS other'];
+      expect(await runCommands(ring, 0, reads)).to.deep.equal([['a'], ['c']]);
+    });
+  }
+
+  it('keeps a collection whose only element is corrupt', async () => {
+    const { ring, rows, flip } = await createUncachedKey(1, [`SADD ${key} a`]);
+    flip(rows[1]);
+    await runCommands(ring, 0, [`SCARD ${key}`, `SCARD ${key}`]);
+    await ring.time.advance(5000);
+    expect(rowsIn(ring.at(0).disk.rows)).to.deep.equal(rows);
+  });
+
+  it('accepts writes again once the readable elements are restored over the key', async () => {
+    const { ring, rows, flip } = await createUncachedKey(1, [`SADD ${key} a b`]);
+    flip(rows[2]);
+    const payload = Buffer.from(`${await ring.run(0, 'DUMP', key)}`, 'latin1');
+    expect(await ring.run(0, 'RESTORE', key, 0, payload, 'REPLACE')).to.equal('+OK');
+    expect(await ring.run(0, 'SADD', key, 'c')).to.equal(1);
+    await restartNode(ring, 0);
+    expect(await runCommands(ring, 0, [`SADD ${key} b`, `SCARD ${key}`])).to.deep.equal([1, 3]);
+  });
+
   it('restores a corrupt key from a dump with DYN.LOAD REPLACE', async () => {
     for (const row of [0, 1, 2]) {
       const { ring, rows, flip } = await createUncachedKey(1, [

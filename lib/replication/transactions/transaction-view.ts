@@ -92,6 +92,9 @@ function stageIfLast({ staged, before, record }: Change): StagedRecord | undefin
 const fewKeys = 4;
 /** Copying a shorter value again is cheaper than remembering its copy. */
 const minSharedCopyBytes = 1024;
+const damagedCollection =
+  'UNAVAILABLE a collection has corrupt elements, so nothing was written; restore it from a ' +
+  'backup, or delete it';
 const noFlushes: ReadonlyMap<number, Timestamp> = new Map();
 const noStagedRecords: readonly StagedRecord[] = [];
 const nothingPopped: readonly PoppedElements[] = [];
@@ -122,6 +125,8 @@ export class TransactionView implements Coordinator, TransactionChanges {
   flushes: ReadonlyMap<number, Timestamp> = noFlushes;
   #maxMissing: number;
   #hasOpenedCollection = false;
+  /** True once the transaction has used a collection that lacks elements. It may then only read. */
+  #hasOpenedDamaged = false;
   /** The changes in order, so that those of a failed command can be undone. */
   #changes: Change[] = [];
   #taking: PoppedElements | undefined;
@@ -289,7 +294,15 @@ export class TransactionView implements Coordinator, TransactionChanges {
   /** Opens a collection. Throws WRONGTYPE if the key holds another type. */
   elements(db: number, key: Buffer, kind: ElementKind): KeyElements {
     this.#hasOpenedCollection = true;
-    return new KeyElements({ db, key, staged: this.#open(db, key) }, kind, this);
+    const staged = this.#open(db, key);
+    this.#hasOpenedDamaged ||= this.#lacksElements(staged);
+    return new KeyElements({ db, key, staged }, kind, this);
+  }
+
+  /** True if the key has corrupt elements, and no other owner from which the load restored them. */
+  #lacksElements({ cachedCollection, isChanged, recordKey }: StagedRecord): boolean {
+    if (!cachedCollection?.corruptRows.length || isChanged) return false;
+    return this.ringOwners() === undefined || this.owners(recordKey.db, recordKey.key).length === 1;
   }
 
   store(db: number, key: Buffer, { snapshot, first, chunks }: SnapshotChunks): void {
@@ -315,6 +328,7 @@ export class TransactionView implements Coordinator, TransactionChanges {
 
   revive(db: number, key: Buffer): void {
     const staged = this.#open(db, key);
+    if (this.#lacksElements(staged)) return;
     const reconciliation = planReconciliation(staged);
     if (reconciliation === 'delete') this.deleteKey(db, key);
     else if (typeof reconciliation === 'string') this.elements(db, key, reconciliation).revive();
@@ -658,6 +672,8 @@ export class TransactionView implements Coordinator, TransactionChanges {
     }
     staged.change(record);
     this.written.add(record, before);
+    // The caller has already changed the elements, which only the recorded change can undo.
+    if (this.#hasOpenedDamaged) throw new RedisError(damagedCollection, 'corrupt');
   }
 
   /** Stages the mutation's record, if it has one, and returns its result. */

@@ -29,7 +29,7 @@ import { statusAfterOverwrite } from '../records/cleanup-index.ts';
 import { CurrentRow } from '../records/current-record.ts';
 import type { FlushTimestamps } from '../records/flush-timestamps.ts';
 import { mergeIncoming } from '../records/incoming.ts';
-import { storedCollectionKind } from '../records/meta-row.ts';
+import { isSameGeneration, storedCollectionKind } from '../records/meta-row.ts';
 import {
   distinctKeys,
   parentRecordKey,
@@ -400,11 +400,12 @@ export class RecordStaging implements ReplicaStore {
     for (const { recordKey } of rows) this.#elements.collections.invalidateLoad(recordKey);
   }
 
-  /** A deleted collection takes its corrupt rows along, so that those elements can be written again. */
+  /** A replaced collection takes its corrupt rows along, so that those elements can be written again. */
   #corruptRowsDeletedBy({ recordKey, previous, row }: StagedRow): readonly RecordKey[] {
     if (recordKey.isElement || previous === undefined) return noKeys;
-    const isDeleted = storedCollectionKind(previous) !== 0 && storedCollectionKind(row) === 0;
-    return isDeleted ? this.#elements.collections.corruptRowsOf(recordKey) : noKeys;
+    const isReplaced =
+      storedCollectionKind(previous) !== 0 && !isSameGeneration(previous, nonEmpty(row));
+    return isReplaced ? this.#elements.collections.takeCorruptRows(recordKey) : noKeys;
   }
 
   #dropCorrupt(recordKeys: readonly RecordKey[]): void {

@@ -93,6 +93,14 @@ export class CollectionManager {
     return this.#cache.get(meta)?.collection.corruptRows ?? [];
   }
 
+  /** Like `corruptRowsOf`, for a caller that deletes those rows. */
+  takeCorruptRows(meta: RecordKey): readonly RecordKey[] {
+    const rows = this.corruptRowsOf(meta);
+    const collection = rows.length === 0 ? undefined : this.#cache.get(meta)?.collection;
+    if (collection !== undefined) collection.corruptRows = [];
+    return rows;
+  }
+
   isLoading({ id }: RecordKey): boolean {
     return this.#loaders.has(id);
   }
