@@ -111,7 +111,8 @@ describe('salvaging corrupt storage', () => {
     const flip = async (path: string): Promise<void> => {
       const bytes = await readFile(path);
       const at = random.below(bytes.length);
-      bytes[at] = (bytes[at] ?? 0) ^ (1 << random.below(8));
+      // A single bit would be corrected without a salvage.
+      bytes[at] = (bytes[at] ?? 0) ^ (3 << random.below(7));
       await writeFile(path, bytes);
     };
     const directories: string[] = [];

@@ -124,7 +124,7 @@ describe('LevelDB table validation', () => {
   });
 
   it('names the corrupt table and the remedy when the store fails to open', async () => {
-    const directory = await damaged('refused', flipped(file.length - 1, 1));
+    const directory = await damaged('refused', flipped(file.length - 1, 3));
     const store = new Store(new LevelStorage(directory, system), system, storeOptions);
     const failure = await store.open().catch((error: unknown) => error);
     expect(failure).to.include({ code: 'cannot-open' });

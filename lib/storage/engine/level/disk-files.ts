@@ -28,8 +28,10 @@ import {
 } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
+import { emptyBytes } from '../../../base/bytes.ts';
 import { isError, StoreError } from '../../../base/errors.ts';
 import { makeDirectories } from '../../../base/runtime/directories.ts';
+import type { Timer, Timers } from '../../../base/runtime/interfaces.ts';
 import type { DataFiles, LogFile } from '../storage.ts';
 
 /** Syncs by file descriptor, because `FileHandle.sync` does not work under Yarn Plug'n'Play. */
@@ -46,6 +48,69 @@ const statBlockBytes = 512;
 const minFreeInodes = 32;
 /** Number of inodes to reserve, which is enough to open storage for reads. */
 const reservedInodes = 12;
+const maxDescriptors = 64;
+/** A deleted file keeps its disk space while it is open. */
+const maxOpenMs = 100;
+
+/** Reads parts of files that another thread may delete. A missing file gives undefined. */
+export class RandomAccessFiles {
+  readonly #directory: string;
+  readonly #timers: Timers;
+  /** Opening a file costs three times as much as reading a block of it. */
+  readonly #descriptors = new Map<string, number>();
+  #timer: Timer | undefined;
+
+  constructor(directory: string, timers: Timers) {
+    this.#directory = directory;
+    this.#timers = timers;
+  }
+
+  read(name: string, offset: number, length: number): Promise<Buffer | undefined> {
+    const bytes = Buffer.allocUnsafeSlow(length);
+    const read = withFile(join(this.#directory, name), 'r', async (file) =>
+      bytes.subarray(0, (await file.read(bytes, 0, length, offset)).bytesRead),
+    );
+    return ignoreMissing(read, undefined);
+  }
+
+  /** The result may be a part of `scratch`. */
+  readSync(name: string, offset: number, length: number, scratch?: Buffer): Buffer | undefined {
+    try {
+      return readRange(this.#descriptors.get(name) ?? this.#open(name), offset, length, scratch);
+    } catch (error) {
+      return throwUnlessMissing(error);
+    }
+  }
+
+  /** Overwrites one byte in place, without syncing it. */
+  patchSync(name: string, offset: number, byte: number): void {
+    try {
+      const fd = openSync(join(this.#directory, name), 'r+');
+      try {
+        writeSync(fd, Buffer.of(byte), 0, 1, offset);
+      } finally {
+        closeSync(fd);
+      }
+    } catch (error) {
+      throwUnlessMissing(error);
+    }
+  }
+
+  closeAll(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    for (const fd of this.#descriptors.values()) closeSync(fd);
+    this.#descriptors.clear();
+  }
+
+  #open(name: string): number {
+    if (this.#descriptors.size === maxDescriptors) this.closeAll();
+    const fd = openSync(`${this.#directory}/${name}`, 'r');
+    this.#descriptors.set(name, fd);
+    this.#timer ??= this.#timers.after(maxOpenMs, () => this.closeAll());
+    return fd;
+  }
+}
 
 /** A file to which another thread appends. Its end is in the page cache, so reads are synchronous. */
 export class GrowingFile {
@@ -87,38 +152,6 @@ export class DiskFiles implements DataFiles {
   /** Returns the file size, or undefined if the file does not exist. */
   async size(name: string): Promise<number | undefined> {
     return (await ignoreMissing(stat(join(this.#directory, name)), undefined))?.size;
-  }
-
-  /** Reads up to `length` bytes. Returns undefined if the file does not exist. */
-  readAt(name: string, offset: number, length: number): Promise<Buffer | undefined> {
-    const bytes = Buffer.allocUnsafeSlow(length);
-    const read = withFile(join(this.#directory, name), 'r', async (file) =>
-      bytes.subarray(0, (await file.read(bytes, 0, length, offset)).bytesRead),
-    );
-    return ignoreMissing(read, undefined);
-  }
-
-  readAtSync(name: string, offset: number, length: number): Buffer | undefined {
-    return this.#withFileSync(name, 'r', (fd) => readRange(fd, offset, length));
-  }
-
-  /** Overwrites one byte in place, unless the file does not exist. Does not sync it. */
-  patchSync(name: string, offset: number, byte: number): void {
-    this.#withFileSync(name, 'r+', (fd) => writeSync(fd, Buffer.of(byte), 0, 1, offset));
-  }
-
-  #withFileSync<T>(name: string, flags: 'r' | 'r+', use: (fd: number) => T): T | undefined {
-    try {
-      const fd = openSync(`${this.#directory}/${name}`, flags);
-      try {
-        return use(fd);
-      } finally {
-        closeSync(fd);
-      }
-    } catch (error) {
-      if (isMissing(error)) return undefined;
-      throw toStoreError(error);
-    }
   }
 
   follow(name: string): GrowingFile {
@@ -471,17 +504,16 @@ async function ignoreMissing<T, U>(work: Promise<T>, fallback: U): Promise<T | U
   try {
     return await work;
   } catch (error) {
-    if (isMissing(error)) return fallback;
-    throw toStoreError(error);
+    throwUnlessMissing(error);
+    return fallback;
   }
 }
 
-function isMissing(error: unknown): boolean {
-  return isError(error) && 'code' in error && error.code === 'ENOENT';
+function throwUnlessMissing(error: unknown): undefined {
+  if (!(isError(error) && 'code' in error && error.code === 'ENOENT')) throw toStoreError(error);
 }
 
-function readRange(fd: number, offset: number, length: number): Buffer {
-  const bytes = Buffer.allocUnsafeSlow(length);
-  const read = readSync(fd, bytes, 0, length, offset);
-  return read === length ? bytes : bytes.subarray(0, read);
+function readRange(fd: number, offset: number, length: number, scratch = emptyBytes): Buffer {
+  const bytes = length <= scratch.length ? scratch : Buffer.allocUnsafeSlow(length);
+  return bytes.subarray(0, readSync(fd, bytes, 0, length, offset));
 }

@@ -37,8 +37,10 @@ export async function checkLevelFiles(
   await checkLogs(files, stoppedCleanly ? manifest.logNumber : undefined);
   const { tables } = manifest;
   const totalBytes = tables.reduce((sum, { bytes }) => sum + bytes, 0);
-  for (const table of tables) await checkLength(files, table);
-  if (totalBytes > maxFullCheckBytes && !fullCheck) return;
+  if (totalBytes > maxFullCheckBytes && !fullCheck) {
+    for (const table of tables) await checkLength(files, table);
+    return;
+  }
   const damaged: LiveTable[] = [];
   for (const table of tables)
     if (!isIntact(await readTable(files, table), table)) damaged.push(table);

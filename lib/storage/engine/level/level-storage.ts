@@ -38,6 +38,7 @@ import {
   directoryBytes,
   exists,
   makeDirectory,
+  RandomAccessFiles,
   readFileTail,
   syncDirectory,
   syncFiles,
@@ -89,6 +90,7 @@ export class LevelStorage implements StorageEngine {
   readonly #salvages: boolean;
   readonly #inventory: ShutdownInventory;
   readonly #throttle = new CompactionThrottle(() => this.#levelZeroTables());
+  readonly #tableFiles: RandomAccessFiles;
   readonly #guard: TableGuard;
   #open: OpenLevel | undefined;
   #checked = false;
@@ -112,7 +114,8 @@ export class LevelStorage implements StorageEngine {
     this.files = new DiskFiles(directory);
     const engineFiles = new DiskFiles(this.#levelDirectory);
     this.#inventory = new ShutdownInventory(this.files, engineFiles, system.hashes.crc32);
-    this.#guard = new TableGuard(engineFiles, system);
+    this.#tableFiles = new RandomAccessFiles(this.#levelDirectory, system.timers);
+    this.#guard = new TableGuard(this.#tableFiles, system);
   }
 
   async open(
@@ -150,6 +153,8 @@ export class LevelStorage implements StorageEngine {
       await level?.close();
     } catch (error) {
       throw toStoreError(error);
+    } finally {
+      this.#tableFiles.closeAll();
     }
     if (level !== undefined) await this.#writeInventory();
   }
@@ -308,6 +313,7 @@ export class LevelStorage implements StorageEngine {
       if (!isDamage || !this.#salvages) throw error;
       const { detail = '' } = error;
       this.#system.log.warning('storage is damaged; salvaging the readable data', { detail });
+      this.#tableFiles.closeAll();
       await salvage(engineFiles);
       this.#damage.push(detail);
       await checkLevelFiles(engineFiles, { fullCheck: true, stoppedCleanly: false });

@@ -202,7 +202,8 @@ export class LevelCursor implements Cursor {
 
   async #readPage(size: number): Promise<readonly [Buffer, Buffer][]> {
     const { guard } = this.#open;
-    await this.#checkUntil(() => this.#check.isAhead(maxCursorBytes, this.#lastKey));
+    // Half of the entries may be replaced or deleted ones.
+    await this.#checkUntil(() => this.#check.isAhead(2 * size, 2 * maxCursorBytes, this.#lastKey));
     const { corrections } = guard;
     const [page] = await Promise.allSettled([this.#iterator.nextv(size)]);
     const lastKey = page.status === 'fulfilled' ? page.value.at(-1)?.[0] : undefined;

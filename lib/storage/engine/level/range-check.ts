@@ -32,7 +32,7 @@ export class RangeCheck {
   /** The runs that have unverified blocks in the range, starting with the one that is furthest behind. */
   readonly #runs: RunPosition[];
   /** The reads whose blocks the iterator has not reached. */
-  #ahead: { readonly from: Buffer; readonly bytes: number }[] = [];
+  #ahead: { readonly from: Buffer; readonly entries: number; readonly bytes: number }[] = [];
 
   constructor(
     guard: TableGuard,
@@ -56,12 +56,12 @@ export class RangeCheck {
     return first === undefined || (key !== undefined && this.#compare(first.safeUntil, key) > 0);
   }
 
-  /** True if this many bytes beyond `key`, or all, have been verified. */
-  isAhead(bytes: number, key: Buffer | undefined): boolean {
+  /** True if the range is verified for this many entries or bytes beyond `key`, or to its end. */
+  isAhead(entries: number, bytes: number, key: Buffer | undefined): boolean {
     this.#ahead = this.#ahead.filter(({ from }) => this.#compare(from, key) > 0);
-    return (
-      this.covers(undefined) || this.#ahead.reduce((sum, read) => sum + read.bytes, 0) >= bytes
-    );
+    const total = (field: 'entries' | 'bytes'): number =>
+      this.#ahead.reduce((sum, read) => sum + read[field], 0);
+    return this.covers(undefined) || total('entries') >= entries || total('bytes') >= bytes;
   }
 
   /** Verifies a few more blocks. The range must not be covered yet. */
@@ -89,9 +89,12 @@ export class RangeCheck {
       (_, at) => first + at * direction,
     );
     const blocks = numbers.map((at) => index.block(at));
-    yield* this.#guard.checkBlocks(table, blocks, { verifiesRows: this.#verifiesRows });
+    const entries = yield* this.#guard.checkBlocks(table, blocks, {
+      verifiesRows: this.#verifiesRows,
+    });
     const bytes = blocks.reduce((sum, { size }) => sum + size, 0);
-    if (position.safeUntil !== undefined) this.#ahead.push({ from: position.safeUntil, bytes });
+    if (position.safeUntil !== undefined)
+      this.#ahead.push({ from: position.safeUntil, entries, bytes });
     for (const at of numbers) {
       // The limit in the index may lie beyond the table, and so within the next one.
       const isEdge = at === (direction > 0 ? index.blocks - 1 : 0);

@@ -12,7 +12,7 @@ import { sameBytes } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
 import { andThen } from '../../../base/maybe-promise.ts';
 import type { System } from '../../../base/runtime/interfaces.ts';
-import type { DiskFiles } from './disk-files.ts';
+import type { RandomAccessFiles } from './disk-files.ts';
 import { LevelCorruptionError } from './level-coding.ts';
 import type { SortedRun } from './live-tables.ts';
 import { type LiveTable, tableFileName } from './manifest.ts';
@@ -24,6 +24,7 @@ import {
   correctTable,
   endOf,
   findFirst,
+  minEntriesOf,
   type Reads,
   readTableIndex,
   runReads,
@@ -47,16 +48,17 @@ export class TableGuard {
   onDamage: ((problem: string) => void) | undefined;
   /** The number of bits corrected so far. */
   corrections = 0;
-  readonly #files: DiskFiles;
+  readonly #files: RandomAccessFiles;
   readonly #system: Pick<System, 'clock' | 'log'>;
   readonly #latency: ReadLatency;
   readonly #indexes = new Map<number, TableIndex>();
+  readonly #scratch = Buffer.allocUnsafeSlow(32 * 1024);
   #indexBytes = 0;
   #indexesSinceMs = 0;
   /** One entry for each damaged block that was found. */
   readonly #reported = new Set<string>();
 
-  constructor(files: DiskFiles, system: Pick<System, 'clock' | 'log'>) {
+  constructor(files: RandomAccessFiles, system: Pick<System, 'clock' | 'log'>) {
     this.#files = files;
     this.#system = system;
     this.#latency = new ReadLatency(system.clock);
@@ -109,25 +111,32 @@ export class TableGuard {
     }
   }
 
-  /** Verifies adjacent blocks. A scan that `verifiesRows` itself must get past a damaged one. */
+  /**
+   * Verifies adjacent blocks, and returns a lower bound on their number of entries. A scan that
+   * `verifiesRows` itself must get past a damaged block.
+   */
   *checkBlocks(
     table: LiveTable,
     blocks: readonly BlockHandle[],
     { isUrgent = false, verifiesRows = false },
-  ): Reads<void> {
-    const file = this.#open(table, isUrgent);
+  ): Reads<number> {
+    const file = this.#open(table, isUrgent, this.#scratch);
+    let entries = 0;
     const start = Math.min(...blocks.map(({ offset }) => offset));
     try {
       const bytes = yield file.read(start, Math.max(...blocks.map(endOf)) - start);
       for (const block of blocks) {
         const stored = bytes.subarray(block.offset - start);
-        if (verifyBlock(file, block, stored)) continue;
-        checkDamagedBlock(stored, block.size);
-        this.#report(`level/${tableFileName(table)} is damaged at ${block.offset}`, verifiesRows);
+        if (!verifyBlock(file, block, stored)) {
+          checkDamagedBlock(stored, block.size);
+          this.#report(`level/${tableFileName(table)} is damaged at ${block.offset}`, verifiesRows);
+        }
+        entries += minEntriesOf(stored, block);
       }
     } catch (error) {
       ignoreDeleted(table, error);
     }
+    return entries;
   }
 
   #report(problem: string, verifiesRows: boolean): void {
@@ -139,7 +148,8 @@ export class TableGuard {
     if (!verifiesRows) throw new StoreError('io', problem);
   }
 
-  #open(table: LiveTable, isUrgent: boolean): TableFile {
+  /** With `scratch`, each read may overwrite the result of the previous one. */
+  #open(table: LiveTable, isUrgent: boolean, scratch?: Buffer): TableFile {
     const name = tableFileName(table);
     const whole = (length: number) => (bytes: Buffer | undefined) => {
       if (bytes === undefined) throw new TableDeleted();
@@ -150,8 +160,8 @@ export class TableGuard {
       table,
       read: (offset, length) => {
         const read = this.#latency.allowsSync(isUrgent)
-          ? this.#latency.measure(() => this.#files.readAtSync(name, offset, length))
-          : this.#files.readAt(name, offset, length);
+          ? this.#latency.measure(() => this.#files.readSync(name, offset, length, scratch))
+          : this.#files.read(name, offset, length);
         return andThen(read, whole(length));
       },
       correct: (offset, byte) => {

@@ -184,6 +184,11 @@ export function verifyBlock(
   return false;
 }
 
+/** LevelDB starts a restart interval every 16 entries. */
+export function minEntriesOf(bytes: Buffer, { size }: BlockHandle): number {
+  return 1 + 16 * (bytes.readUInt32LE(size - wordBytes) - 1);
+}
+
 interface Footer {
   readonly meta: BlockHandle;
   readonly index: BlockHandle;
