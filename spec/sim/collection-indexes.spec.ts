@@ -191,7 +191,7 @@ describe('the index of a collection in chunks', () => {
       await restartAll(ring, 'crash');
       expect(await ring.run(0, 'SMEMBERS', '{k}set')).to.have.members([...old.slice(2), 'kept']);
       // The pages were kept, not rebuilt.
-      const counts = [];
+      const counts: number[] = [];
       for (const node of ring.present) counts.push(await infoOf(ring, 'collection_indexes', node));
       expect(counts).to.include(1);
     });

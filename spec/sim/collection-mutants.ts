@@ -312,4 +312,46 @@ export const collectionMutants: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'cursor-trusts-skipped',
+    why: 'a cursor does not verify the blocks of deleted rows that LevelDB has skipped',
+    spec: 'spec/storage/engine/table-guard.spec.ts',
+    edits: [
+      {
+        file: 'lib/storage/engine/level/level-view.ts',
+        find: 'this.#check.covers(lastKey)',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'moves-damaged',
+    why: 'a single node moves or empties a collection that has corrupt elements',
+    spec: 'spec/sim/corruption.slow.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/transactions/transaction-view.ts',
+        find: 'if (this.#hasOpenedDamaged) throw',
+        replace: 'if (false) throw',
+      },
+    ],
+  },
+  {
+    name: 'trusts-damaged-block',
+    why: 'a coordinator that has found a damaged block still relies on its copy',
+    spec: 'spec/sim/corruption.slow.spec.ts',
+    edits: [
+      {
+        file: 'lib/storage/engine/store.ts',
+        find: 'this.verified.pending || this.#check.isSuspect',
+        replace: 'this.verified.pending',
+      },
+    ],
+  },
+  {
+    name: 'trusts-old-hashes',
+    why: 'a coordinator that has found a damaged block compares the hashes from before the damage',
+    spec: 'spec/sim/corruption.slow.spec.ts',
+    edits: [{ file: 'lib/server/node/node.ts', find: 'replica.damaged()', replace: '{}' }],
+  },
 ];

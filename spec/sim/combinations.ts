@@ -31,7 +31,7 @@ import { SimRing } from './sim-ring.ts';
 import type { SimOutcome } from './simulate.ts';
 
 /** A second of a ring costs several times as much as one of a single node. */
-const rounds = { single: 10, ring: 4 };
+const rounds = { single: 8, ring: 3 };
 /** The faults here do not delay messages, so tombstones need little protection. */
 const reapGraceMs = 2000;
 /** Long enough to purge tombstones on a single node, and to reap them in a ring. */
@@ -117,6 +117,14 @@ class CombinationRun {
   async play(): Promise<void> {
     const random = this.#random;
     await this.#ring.bootstrap();
+    // The short runs of a ring would otherwise spend most of their time without chunks.
+    await this.#write(6);
+    for (const key of [...this.#model.keys()].filter(() => random.chance(0.8))) {
+      await this.#passNearDeadlines();
+      if (this.#model.has(key)) await this.#execute(this.#commands.copy(this.#model, key));
+    }
+    await this.#write(6);
+    if (random.chance(0.5)) await this.#restart('stop', this.#ring.present);
     const disturbances = [
       () => this.#restart('stop'),
       () => this.#restart('process'),
@@ -126,10 +134,13 @@ class CombinationRun {
     for (let round = 0; round < rounds[this.#size]; round += 1) {
       await this.#write(random.pick([1, 3, 8, 15]));
       if (random.chance(0.1)) await this.#evict();
-      if (random.chance(0.4)) await this.#purge();
+      const purges = random.chance(0.4);
+      if (purges) await this.#purge();
       else await this.#ring.time.advance(random.pick([0, 5, 1100]));
       this.#countForms();
-      await random.pick(disturbances)();
+      // A purge takes long, and only a recovery shows whether it has removed too much.
+      if (purges && random.chance(0.7)) await this.#restart('process', this.#ring.present);
+      else await random.pick(disturbances)();
       // Otherwise the next writes find the collections unloaded, and their indexes behind.
       if (random.chance(0.8) || round === rounds[this.#size] - 1) await this.#verify();
     }
@@ -216,10 +227,11 @@ class CombinationRun {
     await this.#verify(outcomes);
   }
 
-  /** Ends one node or all of them, and starts them again. */
-  async #restart(how: 'stop' | 'process' | 'power'): Promise<void> {
-    const ring = this.#ring;
-    await this.#end(this.#random.chance(0.5) ? ring.present : [this.#anyNode()], how);
+  async #restart(
+    how: 'stop' | 'process' | 'power',
+    nodes = this.#random.chance(0.6) ? this.#ring.present : [this.#anyNode()],
+  ): Promise<void> {
+    await this.#end(nodes, how);
     await this.#startAll();
   }
 

@@ -112,6 +112,7 @@ describe('a write that one owner missed and another holds in a corrupt row', () 
     setup: readonly [before: string, ...missed: string[]],
     { missed, bad, down }: { missed: number; bad: number; down?: number },
     lines: readonly string[],
+    damage: 'row' | 'block' = 'row',
   ): Promise<unknown[]> {
     const ring = await new SimRing(1, { nodes: 3 }).bootstrap();
     const names = (await ring.run(0, 'DYN.RING', 'OWNERS', key)) as string[];
@@ -131,7 +132,9 @@ describe('a write that one owner missed and another holds in a corrupt row', () 
     if (down !== undefined) await stop(down);
     const { disk } = ring.at(owner(bad));
     const last = rowsIn(disk.rows).at(-1);
-    disk.flipBit((bytes) => bytes.toString('latin1') === last);
+    const isLast = (bytes: Buffer): boolean => bytes.toString('latin1') === last;
+    if (damage === 'row') disk.flipBit(isLast);
+    else if (disk.drop(isLast) > 0) disk.reportDamage?.('a simulated block is damaged');
     // An index would still have the right answer.
     disk.drop((bytes) => bytes[0] === keyFamilies.index);
     for (const kind of replicationKinds) ring.droppedKinds.delete(kind);
@@ -153,6 +156,15 @@ describe('a write that one owner missed and another holds in a corrupt row', () 
     ]);
     const [reply] = await repliesAfterCorruption(setup, { missed: 1, bad: 0, down: 2 }, increment);
     expect(reply).to.match(/^-UNAVAILABLE/);
+  });
+
+  it('consults all owners as soon as a damaged block may have hidden the row', async () => {
+    for (const missed of [1, 2]) {
+      const setup = [small, `HSET ${key} c 3`] as const;
+      const lines = [`HLEN ${key}`];
+      const replies = await repliesAfterCorruption(setup, { missed, bad: 0 }, lines, 'block');
+      expect(replies).to.deep.equal([3]);
+    }
   });
 
   it('refuses reads while the only valid replica is down', async () => {
@@ -232,6 +244,23 @@ describe('a corrupt element that is read while all owners are up', () => {
       await restartNode(ring, owner);
       corruptRow(ring, owner, lastRowOf(ring, owner, 'victim'));
       expect(await ring.run(owner, 'HGET', 'victim', 'b'), `seed ${seed}`).to.equal('2');
+    }
+  });
+});
+
+describe('a coordinator that has found a damaged block', () => {
+  it('fetches the rows that it hides from the other owners, before a scan has missed them', async () => {
+    // From 5,000 elements on, owners that have the same slot hash send no elements.
+    const many = Array.from({ length: 5100 }, (_, at) => `f${at} ${at}`).join(' ');
+    for (const [setup, size] of [
+      [small, 2],
+      [`HSET ${key} ${many}`, 5100],
+    ] as const) {
+      const { ring, owner, rows } = await createUncachedKey(3, [setup]);
+      const { disk } = ring.at(owner);
+      disk.drop((bytes) => bytes.toString('latin1') === rows[1]);
+      disk.reportDamage?.('a simulated block is damaged');
+      expect(await ring.run(owner, 'HLEN', key)).to.equal(size);
     }
   });
 });

@@ -81,6 +81,8 @@ export class SimStorage implements StorageEngine {
   openCount = 0;
   /** Called before every batch is written, whether or not the write succeeds. */
   onBatch: ((changes: readonly RowChange[]) => void) | undefined;
+  /** Tells the running process about a damaged block, as the real engine does on reading one. */
+  reportDamage: ((problem: string) => void) | undefined;
 
   #hasIndexes = false;
   #isReopening = false;
@@ -247,6 +249,10 @@ export class SimStorage implements StorageEngine {
   async sizeBytes(): Promise<number> {
     await this.#wait();
     return this.#usedBytes() - this.files.bytes;
+  }
+
+  onDamage(listener: (problem: string) => void): void {
+    this.reportDamage = listener;
   }
 
   async orphanedBytes(): Promise<number> {
