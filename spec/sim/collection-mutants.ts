@@ -352,6 +352,6 @@ export const collectionMutants: readonly Mutant[] = [
     name: 'trusts-old-hashes',
     why: 'a coordinator that has found a damaged block compares the hashes from before the damage',
     spec: 'spec/sim/corruption.slow.spec.ts',
-    edits: [{ file: 'lib/server/node/node.ts', find: 'replica.damaged()', replace: '{}' }],
+    edits: [{ file: 'lib/server/node/node.ts', find: 'replica.assumeLoss()', replace: '{}' }],
   },
 ];

@@ -235,7 +235,7 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
   await replica.start();
   isReady.resolve();
   rollBack = () => replica.rollBack();
-  damaged = () => replica.damaged();
+  damaged = () => replica.assumeLoss();
   reopened = () => {
     replica.reopened();
     topology.saveAgain();

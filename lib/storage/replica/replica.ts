@@ -409,12 +409,11 @@ export class Replica {
     this.rows.rollBack();
     this.elements.collections.invalidateAll();
     this.#flushes.rollBack();
-    this.#observer?.invalidate();
-    this.actors.renew();
+    this.assumeLoss();
   }
 
-  /** Call when rows may have vanished from the disk. Earlier comparisons with peers then prove nothing. */
-  damaged(): void {
+  /** Call when rows may be missing from the disk. Earlier comparisons with peers then prove nothing. */
+  assumeLoss(): void {
     this.#observer?.invalidate();
     this.actors.renew();
   }
