@@ -157,11 +157,13 @@ describe('a damaged LevelDB table', () => {
       it(`gives ${name} the right rows after any bit flip${disk ? ' on a slow disk' : ''}`, async () => {
         const table = await createTables(disk);
         const intact = readFileSync(table);
-        for (const bit of bitsOf(table, disk ? 10 * flipStep + 1 : flipStep)) {
+        for (const [count, bit] of bitsOf(table, disk ? 10 * flipStep + 1 : flipStep).entries()) {
+          // LevelDB would compact a table after thousands of cursors, and copy the flipped bit.
+          if (count % 500 === 499) await database.restart(() => {});
           database.flip(table, bit);
           expect(await read(database.storage), `bit ${bit}`).to.deep.equal(database.rows);
-          // Only the unused part of the footer needs no correction.
-          const isPadding = bit >>> 3 >= intact.length - 42 && bit >>> 3 < intact.length - 8;
+          // The footer's padding needs no correction, nor does the bit that extends a number into it.
+          const isPadding = bit >= 8 * (intact.length - 42) - 1 && bit < 8 * (intact.length - 8);
           if (isPadding) database.damage(table, 0, intact);
           expect(readFileSync(table).equals(intact), `bit ${bit}`).to.equal(true);
         }
