@@ -276,4 +276,82 @@ export const collectionMutants: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'index-keeps-purged',
+    why: 'a reopened index takes a removed element without a row for one that is in a chunk',
+    only: 'combinations',
+    edits: [
+      {
+        file: 'lib/storage/replica/collections/index-recovery.ts',
+        find: 'else if (key[metaKeyBytes] === kind && collection.of(kind).has(name))',
+        replace: 'else if (false)',
+      },
+    ],
+  },
+  {
+    name: 'index-keeps-reaped',
+    why: 'the same in a ring, once the owners have reaped the tombstone',
+    only: 'combinations-ring',
+    edits: [
+      {
+        file: 'lib/storage/replica/collections/index-recovery.ts',
+        find: 'else if (key[metaKeyBytes] === kind && collection.of(kind).has(name))',
+        replace: 'else if (false)',
+      },
+    ],
+  },
+  {
+    name: 'index-drops-chunked',
+    why: 'a reopened index takes an element of a chunk for a removed one, because it has no row',
+    only: 'combinations',
+    edits: [
+      {
+        file: 'lib/storage/replica/collections/index-recovery.ts',
+        find: 'if (withoutRow.size > 0 && (await',
+        replace: 'if (false && (await',
+      },
+    ],
+  },
+  {
+    name: 'cursor-trusts-skipped',
+    why: 'a cursor does not verify the blocks of deleted rows that LevelDB has skipped',
+    spec: 'spec/storage/engine/table-guard.spec.ts',
+    edits: [
+      {
+        file: 'lib/storage/engine/level/level-view.ts',
+        find: 'this.#check.covers(lastKey)',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'moves-damaged',
+    why: 'a single node moves or empties a collection that has corrupt elements',
+    spec: 'spec/sim/corruption.slow.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/transactions/transaction-view.ts',
+        find: 'if (this.#hasOpenedDamaged) throw',
+        replace: 'if (false) throw',
+      },
+    ],
+  },
+  {
+    name: 'trusts-damaged-block',
+    why: 'a coordinator that has found a damaged block still relies on its copy',
+    spec: 'spec/sim/corruption.slow.spec.ts',
+    edits: [
+      {
+        file: 'lib/storage/engine/store.ts',
+        find: 'this.verified.pending || this.#check.isSuspect',
+        replace: 'this.verified.pending',
+      },
+    ],
+  },
+  {
+    name: 'trusts-old-hashes',
+    why: 'a coordinator that has found a damaged block compares the hashes from before the damage',
+    spec: 'spec/sim/corruption.slow.spec.ts',
+    edits: [{ file: 'lib/server/node/node.ts', find: 'replica.assumeLoss()', replace: '{}' }],
+  },
 ];

@@ -112,6 +112,7 @@ describe('a write that one owner missed and another holds in a corrupt row', () 
     setup: readonly [before: string, ...missed: string[]],
     { missed, bad, down }: { missed: number; bad: number; down?: number },
     lines: readonly string[],
+    damage: 'row' | 'block' = 'row',
   ): Promise<unknown[]> {
     const ring = await new SimRing(1, { nodes: 3 }).bootstrap();
     const names = (await ring.run(0, 'DYN.RING', 'OWNERS', key)) as string[];
@@ -131,7 +132,9 @@ describe('a write that one owner missed and another holds in a corrupt row', () 
     if (down !== undefined) await stop(down);
     const { disk } = ring.at(owner(bad));
     const last = rowsIn(disk.rows).at(-1);
-    disk.flipBit((bytes) => bytes.toString('latin1') === last);
+    const isLast = (bytes: Buffer): boolean => bytes.toString('latin1') === last;
+    if (damage === 'row') disk.flipBit(isLast);
+    else if (disk.drop(isLast) > 0) disk.reportDamage?.('a simulated block is damaged');
     // An index would still have the right answer.
     disk.drop((bytes) => bytes[0] === keyFamilies.index);
     for (const kind of replicationKinds) ring.droppedKinds.delete(kind);
@@ -153,6 +156,15 @@ describe('a write that one owner missed and another holds in a corrupt row', () 
     ]);
     const [reply] = await repliesAfterCorruption(setup, { missed: 1, bad: 0, down: 2 }, increment);
     expect(reply).to.match(/^-UNAVAILABLE/);
+  });
+
+  it('consults all owners as soon as a damaged block may have hidden the row', async () => {
+    for (const missed of [1, 2]) {
+      const setup = [small, `HSET ${key} c 3`] as const;
+      const lines = [`HLEN ${key}`];
+      const replies = await repliesAfterCorruption(setup, { missed, bad: 0 }, lines, 'block');
+      expect(replies).to.deep.equal([3]);
+    }
   });
 
   it('refuses reads while the only valid replica is down', async () => {
@@ -236,6 +248,23 @@ describe('a corrupt element that is read while all owners are up', () => {
   });
 });
 
+describe('a coordinator that has found a damaged block', () => {
+  it('fetches the rows that it hides from the other owners, before a scan has missed them', async () => {
+    // From 5,000 elements on, owners that have the same slot hash send no elements.
+    const many = Array.from({ length: 5100 }, (_, at) => `f${at} ${at}`).join(' ');
+    for (const [setup, size] of [
+      [small, 2],
+      [`HSET ${key} ${many}`, 5100],
+    ] as const) {
+      const { ring, owner, rows } = await createUncachedKey(3, [setup]);
+      const { disk } = ring.at(owner);
+      disk.drop((bytes) => bytes.toString('latin1') === rows[1]);
+      disk.reportDamage?.('a simulated block is damaged');
+      expect(await ring.run(owner, 'HLEN', key)).to.equal(size);
+    }
+  });
+});
+
 describe('a node with damaged storage', () => {
   it('repairs a corrupt key that only a scan has encountered', async () => {
     const { ring, owner, rows, flip } = await createUncachedKey(3, [`SET ${key} text`]);
@@ -283,6 +312,47 @@ describe('a single node with a corrupt row', () => {
       }
     });
   }
+
+  for (const line of [
+    `RENAME ${key} other`,
+    `COPY ${key} other REPLACE`,
+    `SUNIONSTORE other ${key}`,
+    `SORT ${key} ALPHA STORE other`,
+    `SPOP ${key} 5`,
+    `SREM ${key} a`,
+    `EVAL redis.call('SMEMBERS',KEYS[1]);redis.call('DEL',KEYS[1]) 1 ${key}`,
+    `EVAL redis.call('SCARD',KEYS[1]);return(redis.pcall('DEL',KEYS[1])) 1 ${key}`,
+    `EVAL redis.call('SCARD',KEYS[1]);return(redis.pcall('SET','other',1)) 1 ${key}`,
+    `EVAL return(redis.pcall('SPOP',KEYS[1])) 1 ${key}`,
+  ]) {
+    it(`refuses to move or empty a collection with a corrupt element: ${line}`, async () => {
+      const setup = [`SADD ${key} a b`, 'SADD other c'];
+      const { ring, rows, flip } = await createUncachedKey(1, setup);
+      flip(rows[2]);
+      const [refusal] = await runCommands(ring, 0, [line]);
+      expect(refusal).to.match(/UNAVAILABLE a collection has corrupt elements/);
+      const reads = [`SMEMBERS ${key}`, 'SMEMBERS other'];
+      expect(await runCommands(ring, 0, reads)).to.deep.equal([['a'], ['c']]);
+    });
+  }
+
+  it('keeps a collection whose only element is corrupt', async () => {
+    const { ring, rows, flip } = await createUncachedKey(1, [`SADD ${key} a`]);
+    flip(rows[1]);
+    await runCommands(ring, 0, [`SCARD ${key}`, `SCARD ${key}`]);
+    await ring.time.advance(5000);
+    expect(rowsIn(ring.at(0).disk.rows)).to.deep.equal(rows);
+  });
+
+  it('accepts writes again once the readable elements are restored over the key', async () => {
+    const { ring, rows, flip } = await createUncachedKey(1, [`SADD ${key} a b`]);
+    flip(rows[2]);
+    const payload = Buffer.from(`${await ring.run(0, 'DUMP', key)}`, 'latin1');
+    expect(await ring.run(0, 'RESTORE', key, 0, payload, 'REPLACE')).to.equal('+OK');
+    expect(await ring.run(0, 'SADD', key, 'c')).to.equal(1);
+    await restartNode(ring, 0);
+    expect(await runCommands(ring, 0, [`SADD ${key} b`, `SCARD ${key}`])).to.deep.equal([1, 3]);
+  });
 
   it('restores a corrupt key from a dump with DYN.LOAD REPLACE', async () => {
     for (const row of [0, 1, 2]) {

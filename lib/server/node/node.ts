@@ -26,6 +26,7 @@ import type { PubSub } from '../../cluster/pubsub/pubsub.ts';
 import type { MasterElection } from '../../cluster/sentinel/master-election.ts';
 import type { RingReport } from '../../cluster/status/ring-report.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
+import type { BulkLimits } from '../../commands/core/bulk-limits.ts';
 import type { Command } from '../../commands/core/command.ts';
 import type { CommandDeps, ProcessView } from '../../commands/core/deps.ts';
 import type { Dispatch } from '../../commands/core/dispatch.ts';
@@ -139,6 +140,10 @@ export interface NodeDeps {
   readonly freezesExpiry?: boolean;
   /** Replaces the standard sizes of collection pages. */
   readonly indexLimits?: IndexLimits | undefined;
+  /** Replaces the standard sizes from which collections are written in bulk. */
+  readonly bulkLimits?: BulkLimits | undefined;
+  /** Replaces the grace period of tombstones. No message may be delayed for longer. */
+  readonly reapGraceMs?: number | undefined;
   /** Replaces the standard command table. */
   readonly commands?: readonly Command[];
   readonly version: string;
@@ -188,6 +193,7 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
   const counted = { filter, observer: trees, slotCounts, discovery: new CollectionDiscovery() };
   let rollBack = (): void => {};
   let reopened = (): void => {};
+  let damaged = (): void => {};
   let checkSize = (): void => {};
   const store: Store = new Store(storage, system, {
     ...{ appendfsync: appendfsyncOf(config), salvages: config.flag('salvage') },
@@ -201,6 +207,7 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
     },
     onFence: () => rollBack(),
     onReopened: () => reopened(),
+    onDamage: () => damaged(),
   });
   const report = await store.open();
   clock.advanceTo(report.ceiling);
@@ -228,6 +235,7 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
   await replica.start();
   isReady.resolve();
   rollBack = () => replica.rollBack();
+  damaged = () => replica.assumeLoss();
   reopened = () => {
     replica.reopened();
     topology.saveAgain();
