@@ -17,7 +17,6 @@
 import { ChainedHashTable, type HashTableItem } from '../../base/chained-hash-table.ts';
 import { addListener, Deferred, type Listener } from '../../base/maybe-promise.ts';
 import { slotOf } from '../../model/ring/slots.ts';
-import type { CommandEntry } from '../core/command.ts';
 import type { AccessPath } from '../metadata/command-metadata.ts';
 
 /** Commands with the same access path and routing version cannot overtake each other. */
@@ -30,8 +29,14 @@ export interface CommandRoute {
   readonly isRead?: boolean;
 }
 
+interface RoutedCommand {
+  readonly isScript: boolean;
+  readonly mayWrite: boolean;
+  pathOf(args: readonly Buffer[]): AccessPath;
+}
+
 export function routeOf(
-  entry: Pick<CommandEntry, 'isScript' | 'mayWrite' | 'pathOf'>,
+  entry: RoutedCommand,
   args: readonly Buffer[],
   keys: readonly Buffer[],
   routingVersion: number,

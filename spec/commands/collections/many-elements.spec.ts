@@ -6,6 +6,7 @@ import {
   maxCopiedElements,
   storeElements,
 } from '../../../lib/commands/collections/elements.ts';
+import { defaultBulkLimits } from '../../../lib/commands/core/bulk-limits.ts';
 import type { CommandContext } from '../../../lib/commands/core/command.ts';
 import { setEvent } from '../../../lib/commands/notifications/notifier.ts';
 import { encodeDump } from '../../../lib/redis/rdb/dump.ts';
@@ -21,7 +22,8 @@ describe('storing a very large result', () => {
   function storeAttempt(count: number, name: string): () => unknown {
     const elements = new Array(count).fill([name, '']);
     const event = setEvent('sunionstore');
-    return () => storeElements({} as CommandContext, Buffer.from('k'), 'set', elements, event);
+    const call = { deps: { bulkLimits: defaultBulkLimits } } as CommandContext;
+    return () => storeElements(call, Buffer.from('k'), 'set', elements, event);
   }
 
   it('rejects a result over the element limit before writing anything', () => {
