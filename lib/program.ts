@@ -36,9 +36,6 @@ setFlagsFromString('--no-allocation-site-pretenuring');
 // On a machine with plenty of memory, V8 lets the heap grow to four times the live data before a
 // full GC. As collections are loaded and evicted, that would far exceed `cache-bytes`.
 setFlagsFromString('--heap-growing-percent=60');
-// A request passes through many small functions. Doubling V8's inlining budget reduces the CPU time
-// of collection commands by about 10%.
-setFlagsFromString('--max-inlined-bytecode-size-cumulative=2000');
 // V8's compilation cache would retain 3 KB or more per Lua script long after the script is evicted.
 setFlagsFromString('--no-compilation-cache');
 
