@@ -7,7 +7,7 @@
  *
  *   npm run bench:eviction -- [--parts size,hits,cpu] [--nodes 1,3] [--megabytes n] [--requests n]
  *                             [--types hash,set] [--elements 5,40,200] [--pipelines 1,50]
- *                             [--caches 2,40]   the sizes of the caches for `cpu`, in MB
+ *                             [--caches 2,40]   the data that `cpu` starts with, in MB
  *                             [--cache-bytes 256mb]
  */
 import { readdirSync, statSync } from 'node:fs';
@@ -170,9 +170,10 @@ async function cpuPerWrite(
     Math.max(
       ...(await Promise.all(nodes.map((node) => infoField(node.client, 'used_memory_dataset')))),
     );
-  const limit = megabytes * 2 ** 20;
+  // Both figures are for a cache of about the same size.
+  while ((await size()) < megabytes * 2 ** 20) await write(batchSize, batchSize);
   const below = await measure();
-  while ((await size()) < limit) await write(batchSize, batchSize);
+  const limit = await size();
   await Promise.all(nodes.map((node) => node.client.config('SET', 'maxmemory', limit)));
   await until('the cache is within its limit', async () => (await size()) <= limit, 600_000);
   return [below, await measure()];

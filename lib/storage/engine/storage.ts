@@ -32,6 +32,8 @@ export interface KeyRange {
   readonly to: Buffer;
   readonly reverse?: boolean;
   readonly keysOnly?: boolean;
+  /** A hint that the rows will probably be deleted soon. */
+  readonly precedesRemoval?: boolean;
 }
 
 /**

@@ -355,7 +355,8 @@ export class DeadElementCleaner {
     scans.set(meta.id, cacheNames);
     try {
       await this.#store.readable();
-      for await (const page of readRowPages(this.#store, elementRange(meta.storageKey), pageRows)) {
+      const range = { ...elementRange(meta.storageKey), precedesRemoval: true };
+      for await (const page of readRowPages(this.#store, range, pageRows)) {
         cacheNames(page.rows, page.isLast);
         if (scans.get(meta.id) === cacheNames) {
           scans.delete(meta.id);

@@ -17,6 +17,7 @@ const metaOf = (n: number): Buffer =>
 const fieldOf = (n: number, field: number): Buffer =>
   elementKey(metaOf(n), 'hash', 'f'.repeat(field));
 const put = (key: Buffer, text = 'value'): RowChange => ({ key, row: Buffer.from(text) });
+const remove = (key: Buffer): RowChange => ({ key, row: undefined });
 const records = familyRange('data');
 
 class Harness {
@@ -85,8 +86,8 @@ function rowsOf(model: ReadonlyMap<string, string>, { from, to, keysOnly }: KeyR
     .map(([name, value]) => [name, keysOnly ? '' : value]);
 }
 
-async function withSmallHash(): Promise<Harness> {
-  const harness = await new Harness().open();
+async function withSmallHash(seed = 1): Promise<Harness> {
+  const harness = await new Harness(seed).open();
   await harness.write([put(metaOf(0)), ...range(3).map((field) => put(fieldOf(0, field)))]);
   await harness.convertAll();
   return harness;
@@ -144,6 +145,53 @@ describe('InlineEngine', () => {
       expect(harness.storedRecords, `seed ${seed}`).to.equal(0);
     }
   });
+
+  it('keeps the elements that are written during or after a scan that precedes a removal', async () => {
+    for (let seed = 1; seed <= 150; seed += 1) {
+      const harness = await withSmallHash(seed);
+      const random = new SeededRandom(seed);
+      const elements = elementRange(metaOf(0));
+      let model = new Map((await harness.read(records)) as [string, string][]);
+      const write = (changes: readonly RowChange[]): Promise<void> => {
+        model = applied(model, changes);
+        return harness.engine.batch(changes, true);
+      };
+      const maybeAdd = async (): Promise<void> => {
+        if (random.chance(0.6)) return;
+        await write(range(1 + random.below(6)).map(() => put(fieldOf(0, random.below(9)))));
+      };
+      for (let step = 0; step < 12; step += 1) {
+        const concurrent = maybeAdd();
+        await harness.time.advance(4 * random.unit());
+        const found = await harness.read({ ...elements, precedesRemoval: true });
+        await harness.time.run(concurrent);
+        await harness.time.run(maybeAdd());
+        const names = found.map(([name = '']) => name).slice(random.chance(0.2) ? 1 : 0);
+        await harness.time.run(write(names.map((name) => remove(fromMapKey(name)))));
+        await harness.time.run(maybeAdd());
+        if (random.chance(0.5)) await harness.time.run(write([remove(metaOf(0))]));
+        expect(await harness.read(records), `seed ${seed}`).to.deep.equal(rowsOf(model, records));
+        expect(await harness.read(elements), `seed ${seed}`).to.deep.equal(rowsOf(model, elements));
+      }
+    }
+  });
+
+  for (const fields of [3, 10])
+    it(`removes ${fields} elements and their key without reading them a second time`, async () => {
+      const harness = await withSmallHash();
+      const keys = range(fields).map((field) => fieldOf(0, field));
+      await harness.write(keys.map((key) => put(key)));
+      await harness.read({ ...elementRange(metaOf(0)), precedesRemoval: true });
+      const get = harness.disk.get.bind(harness.disk);
+      let reads = 0;
+      harness.disk.get = (key) => {
+        reads += 1;
+        return get(key);
+      };
+      await harness.write(keys.map(remove));
+      await harness.write([remove(metaOf(0))]);
+      expect({ reads, rows: harness.storedRecords }).to.deep.equal({ reads: 0, rows: 0 });
+    });
 
   it('stores the elements of a small collection in one row, and reads them without an iterator', async () => {
     const harness = await withSmallHash();

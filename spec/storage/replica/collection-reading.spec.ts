@@ -38,6 +38,7 @@ describe('CollectionLoader', () => {
       onLargeLoad: noop,
       onCorruption: noop,
       readRow: () => undefined,
+      peekElements: () => undefined,
       yieldToOthers: async () => {},
     };
     const { indexes } = harness.replica.elements.collections;

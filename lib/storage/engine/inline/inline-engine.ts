@@ -33,7 +33,8 @@ import type {
 import { type InlineLimits, planConversionStep } from './conversion.ts';
 import { findInline, openCursor } from './inline-reads.ts';
 import { inlineKey, isSpillMarker, parentKeyOf } from './inline-row.ts';
-import { type InlineWriteDeps, toStoredChanges } from './inline-writes.ts';
+import { type InlineWriteDeps, writeTranslated } from './inline-writes.ts';
+import { RemovalListings } from './removal-listings.ts';
 
 const version = 1;
 const stateKey = nodeMetadataKey('inline-rows');
@@ -46,6 +47,7 @@ export class InlineEngine implements StorageEngine {
   readonly #engine: StorageEngine;
   readonly #system: Pick<System, 'timers' | 'hashes' | 'log'>;
   readonly #limits: InlineLimits;
+  readonly #listings = new RemovalListings();
   readonly #writeDeps: InlineWriteDeps;
   /** Collections that recently had separate rows. This only decides which row is read first. */
   readonly #spilledHints = new Set<string>();
@@ -68,6 +70,7 @@ export class InlineEngine implements StorageEngine {
     this.#limits = limits;
     this.#writeDeps = {
       rows: engine,
+      listings: this.#listings,
       maxInlineBytes: limits.maxInlineBytes,
       isConverted: (parent) => isBefore(parent, this.#position),
       yieldToOthers: () => yieldToEventLoop(system.timers),
@@ -76,6 +79,7 @@ export class InlineEngine implements StorageEngine {
 
   async open(onFailure?: StorageFailureHandler, mode?: OpenMode): Promise<OpenResult> {
     const result = await this.#engine.open(onFailure, mode);
+    this.#listings.clear();
     try {
       const stored = await this.#readPosition();
       // A restart may not have been stored yet when the engine is reopened.
@@ -145,7 +149,9 @@ export class InlineEngine implements StorageEngine {
   recent(): undefined {}
 
   cursor(range: KeyRange): Cursor {
-    return openCursor(this.#engine, range, this.#unmarkedRowHandler());
+    const isListed = range.precedesRemoval === true && this.#position?.equals(records.to) === true;
+    const listings = isListed ? this.#listings : undefined;
+    return openCursor(this.#engine, range, this.#unmarkedRowHandler(), listings);
   }
 
   snapshot(): Snapshot {
@@ -181,11 +187,12 @@ export class InlineEngine implements StorageEngine {
         this.#hasElements ||= changes.some(({ key }) => parentKeyOf(key) !== undefined);
         return this.#engine.batch(changes, sync);
       }
-      const stored = await toStoredChanges(this.#writeDeps, changes);
-      const frameRow = changes.at(-1);
-      const guard = frameRow?.key.equals(flushedFrameKey) ? this.#guarded(frameRow.row) : [];
-      const restart = this.#position.equals(records.from) ? [this.#stateRow(records.from)] : [];
-      return this.#engine.batch([...stored, ...guard, ...restart], sync);
+      return writeTranslated(this.#writeDeps, changes, (stored) => {
+        const frameRow = changes.at(-1);
+        const guard = frameRow?.key.equals(flushedFrameKey) ? this.#guarded(frameRow.row) : [];
+        const restart = this.#position?.equals(records.from) ? [this.#stateRow(records.from)] : [];
+        return this.#engine.batch([...stored, ...guard, ...restart], sync);
+      });
     });
   }
 
@@ -194,6 +201,7 @@ export class InlineEngine implements StorageEngine {
       const from = this.#position ?? (this.#hasElements ? records.from : records.to);
       if (from.equals(records.to) || this.#isConversionStuck) return false;
       const restarts = this.#restarts;
+      this.#listings.clear();
       const cursor = this.#engine.cursor({ from, to: records.to });
       try {
         const { changes, next = records.to } = await planConversionStep(cursor, this.#limits);

@@ -1,6 +1,6 @@
 /** Presents the elements of inline rows as separate rows to point reads and cursors. */
 import { assert } from '../../../base/assert.ts';
-import { emptyBytes, readLatin1, sameBytes } from '../../../base/bytes.ts';
+import { emptyBytes, mapKey, readLatin1, sameBytes } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
 import { andThen, isPromise, type MaybePromise, noop } from '../../../base/maybe-promise.ts';
 import { keyFamilies, prefixUpperBound } from '../keys.ts';
@@ -14,6 +14,7 @@ import {
   isSpillMarker,
   parentKeyOf,
 } from './inline-row.ts';
+import type { Listing, RemovalListings } from './removal-listings.ts';
 
 /** The rows as they are stored. */
 export interface StoredRows {
@@ -30,11 +31,15 @@ export function findInline(row: Buffer, parent: Buffer, key: Buffer): Buffer | u
   return found;
 }
 
-/** `onUnmarked` is called for each separate element row that does not follow a spill marker. */
+/**
+ * `onUnmarked` is called for each separate element row that does not follow a spill marker. If the range
+ * covers exactly the elements of one key, the result goes into `listings`.
+ */
 export function openCursor(
   rows: StoredRows,
   range: KeyRange,
   onUnmarked: (parent: Buffer) => void,
+  listings?: RemovalListings,
 ): Cursor {
   const { from, to } = range;
   const hasRecords = (from[0] ?? 0) <= keyFamilies.data && to.compare(firstRecordKey) > 0;
@@ -51,7 +56,27 @@ export function openCursor(
     !isSpillMarker(row) &&
     to.compare(prefixUpperBound(parent)) <= 0;
   const stored = isComplete ? emptyCursor : rows.cursor({ from, to });
-  return new ExpandingCursor(stored, range, { parent, row }, onUnmarked);
+  const cursor = new ExpandingCursor(stored, range, { parent, row }, onUnmarked);
+  const isListed =
+    listings !== undefined && isInlineKey(from, parent) && to.equals(prefixUpperBound(parent));
+  return isListed ? withListing(cursor, parent, listings.begin(mapKey(parent))) : cursor;
+}
+
+function withListing(
+  cursor: ExpandingCursor,
+  parent: Buffer,
+  onEnd: (listing: Listing) => void,
+): Cursor {
+  const suffixes: string[] = [];
+  return {
+    next: async (count) => {
+      const page = await cursor.next(count);
+      for (const { key } of page) suffixes.push(readLatin1(key, parent.length, key.length));
+      if (page.length === 0) onEnd({ suffixes, isSpilled: cursor.hasPassedMarker });
+      return page;
+    },
+    close: () => cursor.close(),
+  };
 }
 
 const firstRecordKey = Buffer.of(keyFamilies.data);
@@ -97,6 +122,10 @@ class ExpandingCursor implements Cursor {
     this.#range = range;
     this.#first = first;
     this.#onUnmarked = onUnmarked;
+  }
+
+  get hasPassedMarker(): boolean {
+    return this.#spilled.length > 0;
   }
 
   async next(count: number): Promise<readonly StorageEntry[]> {

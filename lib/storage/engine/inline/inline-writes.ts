@@ -17,9 +17,11 @@ import {
   isSpillMarker,
   parentKeyOf,
 } from './inline-row.ts';
+import type { Listing, RemovalListings } from './removal-listings.ts';
 
 export interface InlineWriteDeps {
   readonly rows: StoredRows;
+  readonly listings: RemovalListings;
   readonly maxInlineBytes: number;
   /** True if the key has no elements unless it has an inline row or a spill marker. */
   isConverted(parent: Buffer): boolean;
@@ -28,20 +30,24 @@ export interface InlineWriteDeps {
 
 /** A batch's changes to one key. */
 interface KeyChanges {
+  readonly id: string;
   readonly parent: Buffer;
   readonly elements: RowChange[];
   /** True if the batch deletes the metadata record. */
   isPurged: boolean;
+  /** True if the key is known to have no elements after the batch. */
+  isEmptied: boolean;
 }
 
 /** The reads for this many keys are in flight together, and take a few milliseconds. */
 const keysPerSlice = 128;
 
-/** Returns the changes to the stored rows. No other write may happen until they are applied. */
-export async function toStoredChanges(
+/** Passes the changes to the stored rows to `write`. No other write may happen meanwhile. */
+export async function writeTranslated(
   deps: InlineWriteDeps,
   changes: readonly RowChange[],
-): Promise<readonly RowChange[]> {
+  write: (stored: readonly RowChange[]) => Promise<void>,
+): Promise<void> {
   const stored: RowChange[] = [];
   const keys = groupByKey(changes, stored);
   for (let at = 0; at < keys.length; at += keysPerSlice) {
@@ -49,7 +55,14 @@ export async function toStoredChanges(
     const slice = keys.slice(at, at + keysPerSlice);
     await Promise.all(slice.map(async (key) => translate(deps, key, stored)));
   }
-  return stored;
+  try {
+    await write(stored);
+  } finally {
+    for (const { id } of keys) deps.listings.take(id);
+  }
+  // The purge follows in a later batch.
+  for (const { id, isEmptied, isPurged } of keys)
+    if (isEmptied && !isPurged) deps.listings.begin(id)({ suffixes: [], isSpilled: false });
 }
 
 /** Appends the changes that do not concern elements to `others`. */
@@ -57,7 +70,7 @@ function groupByKey(changes: readonly RowChange[], others: RowChange[]): readonl
   const keys = new Map<string, KeyChanges>();
   const changesTo = (parent: Buffer): KeyChanges => {
     const id = mapKey(parent);
-    const key = keys.get(id) ?? { parent, elements: [], isPurged: false };
+    const key = keys.get(id) ?? { id, parent, elements: [], isPurged: false, isEmptied: false };
     keys.set(id, key);
     return key;
   };
@@ -80,6 +93,14 @@ function translate(
 ): MaybePromise<void> {
   const { parent, elements: changes } = key;
   const isConverted = deps.isConverted(parent);
+  const listing = deps.listings.take(key.id);
+  if (isConverted && listing !== undefined && deletesAll(key, listing)) {
+    if (listing.isSpilled) for (const change of changes) stored.push(change);
+    if (listing.isSpilled || listing.suffixes.length > 0)
+      stored.push({ key: inlineKey(parent), row: undefined });
+    key.isEmptied = true;
+    return undefined;
+  }
   return andThen(readOrUnreadable(deps.rows, inlineKey(parent)), (row) => {
     const isSeparate = row === undefined ? !isConverted : row === unreadable || isSpillMarker(row);
     // After damage, separate rows may be hidden behind an inline row until the next conversion.
@@ -100,6 +121,13 @@ function translate(
     else if (row !== undefined) stored.push({ key: inlineKey(parent), row: undefined });
     return undefined;
   });
+}
+
+function deletesAll({ parent, elements }: KeyChanges, { suffixes }: Listing): boolean {
+  if (elements.length < suffixes.length || elements.some(({ row }) => row !== undefined))
+    return false;
+  const deleted = new Set(elements.map(({ key }) => readLatin1(key, parent.length, key.length)));
+  return suffixes.every((suffix) => deleted.has(suffix));
 }
 
 /** Appends the changes that store the elements inline, or separately if they are too large. */

@@ -24,7 +24,7 @@ const maxCursorBytes = 64 * 1024;
  * collection. With one cursor per small hash, that can reach a gigabyte. Cursors therefore start
  * with a small page and grow it on each call.
  */
-const maxFirstRows = 16;
+const maxFirstRows = 64;
 const rowsGrowth = 4;
 /** Verifying this many pieces of a range takes about a millisecond. */
 const stepsPerSlice = 32;

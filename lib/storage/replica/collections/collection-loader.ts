@@ -35,6 +35,8 @@ export interface CollectionLoaderDeps {
   onCorruption(): void;
   /** Returns an element's latest row, an empty buffer if it is absent, or undefined on failure. */
   readRow(element: RecordKey): Buffer | undefined;
+  /** Returns all committed element rows if they are in memory, as views that are valid for this tick. */
+  peekElements(meta: RecordKey): readonly StorageEntry[] | undefined;
 }
 
 interface Change {
@@ -205,7 +207,7 @@ export class CollectionLoader {
     }
     const elementRows = { ...elementRange(storageKey), to: chunkRange(storageKey).from };
     let count = 0;
-    await this.#readRows(elementRows, pageRows, (rows) => {
+    const take = (rows: readonly StorageEntry[]): void => {
       const wasLarge = count >= largeCollectionSize;
       count += rows.length;
       if (count >= largeCollectionSize && !wasLarge) onLargeLoad(this.done);
@@ -214,7 +216,10 @@ export class CollectionLoader {
           this.#pendingDeletes.size > 0 && this.#pendingDeletes.has(hashableKey(key));
         if (!isBeingDeleted) collection.loadRow(key, storageKey.length, value);
       }
-    });
+    };
+    const cached = this.#deps.peekElements(this.#meta);
+    if (cached === undefined) await this.#readRows(elementRows, pageRows, take);
+    else take(cached.filter(({ key }) => !isChunkKey(key, storageKey.length)));
     await runInSlices(collection.finishLoad());
   }
 
