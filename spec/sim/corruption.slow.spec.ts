@@ -336,6 +336,30 @@ describe('a single node with a corrupt row', () => {
     });
   }
 
+  for (const change of [`HDEL ${key} f7`, `HSET ${key} f7 new`])
+    it(`does not fall back to the base snapshot for a corrupt element: ${change}`, async () => {
+      const ring = await new SimRing(1, { nodes: 1 }).bootstrap();
+      await runCommands(ring, 0, [...chunked, change]);
+      await ring.time.advance(5000);
+      // A clean shutdown would store an index, which makes the row unnecessary.
+      ring.crash(0, 'process');
+      await ring.startAll();
+      await ring.time.advance(5000);
+      const rows = rowsIn(ring.at(0).disk.rows);
+      corruptRow(
+        ring,
+        0,
+        rows.find((name) => name.endsWith('f7')),
+      );
+      ring.crash(0, 'process');
+      await ring.startAll();
+      await ring.time.advance(5000);
+      expect(await ring.run(0, 'HKEYS', key))
+        .to.have.length(1499)
+        .and.not.include('f7');
+      expect(await ring.run(0, 'HGET', key, 'f7')).to.not.equal('7');
+    });
+
   it('keeps a collection whose only element is corrupt', async () => {
     const { ring, rows, flip } = await createUncachedKey(1, [`SADD ${key} a`]);
     flip(rows[1]);

@@ -230,6 +230,7 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
     ...{ ...counted, databases, background },
     cacheBytes: recordCacheBytes(config),
     indexLimits: deps.indexLimits,
+    isOnlyDataHolder: () => topology.isOnlyDataHolder,
   });
   replica.restoreFlushed(await loadFlushTimestamps(store, databases, system));
   await replica.start();

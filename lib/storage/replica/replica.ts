@@ -54,6 +54,7 @@ export interface ReplicaOptions extends RowStoreOptions {
   readonly indexLimits?: IndexLimits | undefined;
   readonly discovery: CollectionDiscovery;
   readonly background: Pick<AdmissionController, 'yieldTo' | 'slice'>;
+  isOnlyDataHolder(): boolean;
 }
 
 export interface MutationResult<T> {
@@ -123,6 +124,7 @@ export class Replica {
       pendingElementsOf: (meta) => this.rows.pendingElementsOf(meta),
       mayHoldElements: (meta) => this.rows.mayHoldElements(meta),
       onCorruption: () => this.actors.renew(),
+      isOnlyDataHolder: options.isOnlyDataHolder,
       runInSlices: (steps) => runTimeSliced(steps, system),
       onLargeLoad: (reading) => options.background.yieldTo(reading),
       peek: (meta) => this.rows.peek(meta),

@@ -37,6 +37,7 @@ describe('CollectionLoader', () => {
       runInSlices,
       onLargeLoad: noop,
       onCorruption: noop,
+      isOnlyDataHolder: () => false,
       readRow: () => undefined,
       peekElements: () => undefined,
       yieldToOthers: async () => {},

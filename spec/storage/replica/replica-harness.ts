@@ -173,6 +173,7 @@ export class ReplicaHarness {
       observer: trees,
       slotCounts,
       discovery,
+      isOnlyDataHolder: () => false,
     });
     const hintQuotaBytes = (): number => this.quotaBytes;
     const hints = new HintStore(replica, store, system, { hintQuotaBytes });

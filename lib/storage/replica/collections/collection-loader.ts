@@ -33,6 +33,8 @@ export interface CollectionLoaderDeps {
    * so it must start a new epoch.
    */
   onCorruption(): void;
+  /** True if no other node can repair a corrupt row. */
+  isOnlyDataHolder(): boolean;
   /** Returns an element's latest row, an empty buffer if it is absent, or undefined on failure. */
   readRow(element: RecordKey): Buffer | undefined;
   /** Returns all committed element rows if they are in memory, as views that are valid for this tick. */
@@ -74,6 +76,7 @@ export class CollectionLoader {
    */
   readonly #pendingDeletes = new Set<string>();
   readonly #chunkCommits: PromiseLike<void>[] = [];
+  readonly #corruptKeys: Buffer[] = [];
   /** The latest metadata row, if it changed during the load. */
   #metaRow: Buffer | undefined;
   /**
@@ -221,6 +224,9 @@ export class CollectionLoader {
     if (cached === undefined) await this.#readRows(elementRows, pageRows, take);
     else take(cached.filter(({ key }) => !isChunkKey(key, storageKey.length)));
     await runInSlices(collection.finishLoad());
+    // The row may have removed or changed an element of the base snapshot, which must not return.
+    if (this.#deps.isOnlyDataHolder())
+      for (const key of this.#corruptKeys) collection.applyRow(key, storageKey.length, undefined);
   }
 
   /** Passes the intact rows of a range to `take`, one page at a time. */
@@ -267,6 +273,7 @@ export class CollectionLoader {
 
   #skipCorrupt(corrupt: readonly StorageEntry[]): void {
     const recordKeys = corrupt.map(({ key }) => childRecordKey(this.#meta, ownedCopy(key)));
+    for (const { storageKey } of recordKeys) this.#corruptKeys.push(storageKey);
     this.#collection.corruptRows = [...this.#collection.corruptRows, ...recordKeys].slice(
       0,
       maxCorruptRows,
