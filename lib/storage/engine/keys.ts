@@ -127,11 +127,8 @@ export function matchesClientKey(
 
 export function parseDataKey(bytes: Buffer): DataKey {
   const { at, end } = clientKeyBounds(bytes);
-  return {
-    ...readKeyLocation(bytes),
-    key: bytes.subarray(at, end),
-    element: bytes.subarray(end),
-  };
+  const { slot, hash32, db } = readKeyLocation(bytes);
+  return { slot, hash32, db, key: bytes.subarray(at, end), element: bytes.subarray(end) };
 }
 
 /** Throws `corrupt` if the bytes are not a data key. */

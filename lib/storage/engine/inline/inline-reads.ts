@@ -177,9 +177,11 @@ class ExpandingCursor implements Cursor {
   #expand(parent: Buffer, row: Buffer): void {
     const { from, to } = this.#range;
     if (isSpillMarker(row)) this.#spilled = parent;
-    this.#inline = expandInlineRow(parent, row)
-      .filter(({ key }) => key.compare(from) >= 0 && key.compare(to) < 0)
-      .reverse();
+    const elements = expandInlineRow(parent, row).reverse();
+    const isInRange = (entry: StorageEntry | undefined): boolean =>
+      entry !== undefined && entry.key.compare(from) >= 0 && entry.key.compare(to) < 0;
+    const areAllInRange = isInRange(elements[0]) && isInRange(elements.at(-1));
+    this.#inline = areAllInRange ? elements : elements.filter(isInRange);
   }
 
   #emit(entry: StorageEntry): void {

@@ -1,5 +1,5 @@
 /** Translates changes to element rows into changes to inline rows and spill markers. */
-import { emptyBytes, mapKey, readLatin1 } from '../../../base/bytes.ts';
+import { emptyBytes, mapKey, readLatin1, sameBytes } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
 import { andThen, isPromise, type MaybePromise } from '../../../base/maybe-promise.ts';
 import { elementRange } from '../element-keys.ts';
@@ -68,11 +68,13 @@ export async function writeTranslated(
 /** Appends the changes that do not concern elements to `others`. */
 function groupByKey(changes: readonly RowChange[], others: RowChange[]): readonly KeyChanges[] {
   const keys = new Map<string, KeyChanges>();
+  let last: KeyChanges | undefined;
   const changesTo = (parent: Buffer): KeyChanges => {
+    if (last !== undefined && sameBytes(last.parent, parent)) return last;
     const id = mapKey(parent);
-    const key = keys.get(id) ?? { id, parent, elements: [], isPurged: false, isEmptied: false };
-    keys.set(id, key);
-    return key;
+    last = keys.get(id) ?? { id, parent, elements: [], isPurged: false, isEmptied: false };
+    keys.set(id, last);
+    return last;
   };
   for (const change of changes) {
     const parent = parentKeyOf(change.key);

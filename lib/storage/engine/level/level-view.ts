@@ -11,7 +11,7 @@ import { toStoreError } from './disk-files.ts';
 import type { LiveTables, SortedRun } from './live-tables.ts';
 import { RangeCheck } from './range-check.ts';
 import { ReadLatency } from './read-latency.ts';
-import type { TableGuard } from './table-guard.ts';
+import type { ReadBurst, TableGuard } from './table-guard.ts';
 import { runReads } from './table-reader.ts';
 
 export type Level = ClassicLevel<Buffer, Buffer>;
@@ -53,6 +53,7 @@ export class OpenLevel {
   readonly #latency: ReadLatency;
   /** The point reads that have not reached LevelDB yet. */
   readonly #reads = new Set<Promise<unknown>>();
+  #burst: ReadBurst | undefined;
   #isClosed = false;
 
   constructor(
@@ -73,9 +74,18 @@ export class OpenLevel {
     return this.#tables.current();
   }
 
+  #currentBurst(): ReadBurst {
+    if (this.#burst !== undefined && !this.#isClosed) return this.#burst;
+    this.#burst = { runs: this.runs, verified: new Map() };
+    void Promise.resolve().then(() => {
+      this.#burst = undefined;
+    });
+    return this.#burst;
+  }
+
   get(key: Buffer, isUrgent: boolean): MaybePromise<Buffer | undefined> {
     try {
-      const checked = runReads(this.guard.checkKey(this.runs, key, isUrgent));
+      const checked = runReads(this.guard.checkKey(this.#currentBurst(), key, isUrgent));
       if (isPromise(checked)) return this.#getAfter(checked, key);
       if (!this.#latency.allowsSync(isUrgent)) return this.#getAsync(key, undefined);
       const value = this.#latency.measure(() => this.level.getSync(key));
@@ -99,7 +109,7 @@ export class OpenLevel {
   }
 
   async getInSnapshot(key: Buffer, snapshot: LevelSnapshot): Promise<Buffer | undefined> {
-    await runReads(this.guard.checkKey(this.runs, key, false));
+    await runReads(this.guard.checkKey(this.#currentBurst(), key, false));
     return this.#getAsync(key, snapshot);
   }
 

@@ -40,6 +40,13 @@ import {
 const indexTrustMs = 250;
 const maxIndexBytes = 8 * 1024 * 1024;
 
+/** Shared by the point reads of one tick, which often need the same blocks. */
+export interface ReadBurst {
+  readonly runs: readonly SortedRun[];
+  /** By table number, the position of the block that was verified last. */
+  readonly verified: Map<number, number>;
+}
+
 /** A compaction has replaced the table, so LevelDB no longer reads it. */
 class TableDeleted extends Error {}
 
@@ -74,7 +81,7 @@ export class TableGuard {
   }
 
   /** Verifies the blocks that may hold a key. See `Storage.get` for `isUrgent`. */
-  *checkKey(runs: readonly SortedRun[], key: Buffer, isUrgent: boolean): Reads<void> {
+  *checkKey({ runs, verified }: ReadBurst, key: Buffer, isUrgent: boolean): Reads<void> {
     const hash = bloomHash(key);
     for (const run of runs) {
       for (let at = firstTableFrom(run, key); at < run.length; at += 1) {
@@ -84,7 +91,10 @@ export class TableGuard {
         // The versions of one key can span several blocks.
         for (let next = index?.seek(key) ?? 0; index && next < index.blocks; next += 1) {
           const block = index.block(next);
-          if (index.mayHold(block, hash)) yield* this.checkBlocks(table, [block], { isUrgent });
+          if (verified.get(table.number) !== next && index.mayHold(block, hash)) {
+            yield* this.checkBlocks(table, [block], { isUrgent });
+            verified.set(table.number, next);
+          }
           if (!sameBytes(block.limit, key)) break;
         }
       }
