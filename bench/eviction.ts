@@ -6,7 +6,7 @@
  *   cpu    the servers' CPU time per new hash or set, at the limit and below it
  *
  *   npm run bench:eviction -- [--parts size,hits,cpu] [--nodes 1,3] [--megabytes n] [--requests n]
- *                             [--types hash,set] [--elements 5,40,200] [--pipelines 1,50]
+ *                             [--types hash,set] [--elements 5,40] [--pipelines 1,50]
  *                             [--caches 2,40]   the data that `cpu` starts with, in MB
  *                             [--cache-bytes 256mb]
  */
@@ -14,7 +14,7 @@ import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { SeededRandom } from '../spec/sim/seeded-random.ts';
-import { type RingNode, RingProcess, until } from '../spec/support/ring-process.ts';
+import { type RingNode, RingProcess } from '../spec/support/ring-process.ts';
 import { parseOptions } from '../spec/support/script-options.ts';
 import { RealRedis } from '../spec/support/server-process.ts';
 import { zipfianRanks } from './key-distributions.ts';
@@ -25,7 +25,7 @@ const { values } = parseOptions(import.meta.url, {
   parts: { type: 'string', default: 'size,hits,cpu' },
   nodes: { type: 'string', default: '1,3' },
   types: { type: 'string', default: 'hash,set' },
-  elements: { type: 'string', default: '5,40,200' },
+  elements: { type: 'string', default: '5,40' },
   pipelines: { type: 'string', default: '1,50' },
   caches: { type: 'string', default: '2,40' },
   'cache-bytes': { type: 'string', default: '256mb' },
@@ -37,9 +37,11 @@ const value = Buffer.alloc(1000, 'x');
 const batchSize = 100;
 const zipfKeys = 50_000;
 const zipfLimitBytes = 5 * 2 ** 20;
-/** Each measurement of CPU time writes about this many rows, in at most this many round trips. */
-const measuredRows = 100_000;
-const maxRoundTrips = 2000;
+/** Each turn of a CPU measurement writes about this many rows, in at most this many round trips. */
+const rowsPerTurn = 30_000;
+const maxRoundTrips = 1000;
+const warmUpTurns = 2;
+const measuredTurns = 5;
 
 const numbers = (list: string): readonly number[] => list.split(',').map(Number);
 
@@ -139,44 +141,75 @@ interface CollectionCache {
   readonly pipeline: number;
 }
 
-/** Returns the microseconds of CPU time per new collection below the limit, and at the limit. */
-async function cpuPerWrite(
-  { nodes }: RingProcess,
-  { type, elements, megabytes, pipeline }: CollectionCache,
-): Promise<readonly [number, number]> {
-  const { client } = nodes[0] as RingNode;
-  const pids = nodes.map(({ pid }) => pid);
-  const names = Array.from({ length: elements }, (_, at) => `element${at}`);
-  const contents = type === 'hash' ? names.flatMap((name) => [name, 'x'.repeat(16)]) : names;
-  let written = 0;
-  const write = async (count: number, depth: number): Promise<void> => {
-    for (const end = written + count; written < end; written += depth) {
-      const keys = Array.from({ length: depth }, (_, at) => `session:${written + at}`);
-      const commands = keys.map((key) => [type === 'hash' ? 'hset' : 'sadd', key, ...contents]);
-      for (const [error] of (await client.pipeline(commands).exec()) ?? [])
-        if (error !== null) throw error;
-    }
-  };
-  const count = Math.min(Math.ceil(measuredRows / elements / pipeline), maxRoundTrips) * pipeline;
-  const measure = async (): Promise<number> => {
-    await write(count, pipeline);
-    await waitUntilIdle(pids);
+/** Stores new collections in a ring. */
+class CacheWriter {
+  readonly #nodes: readonly RingNode[];
+  readonly #cache: CollectionCache;
+  readonly #contents: readonly string[];
+  #written = 0;
+
+  constructor({ nodes }: RingProcess, cache: CollectionCache) {
+    this.#nodes = nodes;
+    this.#cache = cache;
+    const names = Array.from({ length: cache.elements }, (_, at) => `element${at}`);
+    this.#contents =
+      cache.type === 'hash' ? names.flatMap((name) => [name, 'x'.repeat(16)]) : names;
+  }
+
+  async fill(): Promise<void> {
+    while ((await this.#size()) < this.#cache.megabytes * 2 ** 20) await this.#write(batchSize);
+  }
+
+  async limitToCurrentSize(): Promise<void> {
+    const limit = await this.#size();
+    await Promise.all(this.#nodes.map(({ client }) => client.config('SET', 'maxmemory', limit)));
+  }
+
+  /** Returns the microseconds of CPU time per write, including the work that the servers defer. */
+  async turn(): Promise<number> {
+    const { elements, pipeline } = this.#cache;
+    const pids = this.#nodes.map(({ pid }) => pid);
+    const trips = Math.min(Math.ceil(rowsPerTurn / elements / pipeline), maxRoundTrips);
     const before = cpuMicros(pids);
-    await write(count, pipeline);
+    for (let trip = 0; trip < trips; trip += 1) await this.#write(pipeline);
     await waitUntilIdle(pids);
-    return (cpuMicros(pids) - before) / count;
-  };
-  const size = async (): Promise<number> =>
-    Math.max(
-      ...(await Promise.all(nodes.map((node) => infoField(node.client, 'used_memory_dataset')))),
-    );
-  // Both figures are for a cache of about the same size.
-  while ((await size()) < megabytes * 2 ** 20) await write(batchSize, batchSize);
-  const below = await measure();
-  const limit = await size();
-  await Promise.all(nodes.map((node) => node.client.config('SET', 'maxmemory', limit)));
-  await until('the cache is within its limit', async () => (await size()) <= limit, 600_000);
-  return [below, await measure()];
+    return (cpuMicros(pids) - before) / trips / pipeline;
+  }
+
+  async #write(count: number): Promise<void> {
+    const name = this.#cache.type === 'hash' ? 'hset' : 'sadd';
+    const commands = Array.from({ length: count }, () => {
+      this.#written += 1;
+      return [name, `session:${this.#written}`, ...this.#contents];
+    });
+    const { client } = this.#nodes[0] as RingNode;
+    for (const [error] of (await client.pipeline(commands).exec()) ?? [])
+      if (error !== null) throw error;
+  }
+
+  async #size(): Promise<number> {
+    const sizes = this.#nodes.map(({ client }) => infoField(client, 'used_memory_dataset'));
+    return Math.max(...(await Promise.all(sizes)));
+  }
+}
+
+/**
+ * Returns the CPU time per write of a cache below its limit and of one at it. They take turns, because
+ * the speed of the machine varies.
+ */
+async function cpuPerWrite(
+  free: CacheWriter,
+  full: CacheWriter,
+): Promise<readonly [number, number]> {
+  await Promise.all([free.fill(), full.fill()]);
+  await full.limitToCurrentSize();
+  for (let turn = 0; turn < warmUpTurns; turn += 1) await Promise.all([free.turn(), full.turn()]);
+  let [below, at] = [0, 0];
+  for (let turn = 0; turn < measuredTurns; turn += 1) {
+    below += await free.turn();
+    at += await full.turn();
+  }
+  return [below / measuredTurns, at / measuredTurns];
 }
 
 async function measureSize(nodes: number): Promise<readonly Row[]> {
@@ -202,8 +235,11 @@ async function measureCpu(nodes: number): Promise<readonly Row[]> {
     for (const elements of numbers(values.elements))
       for (const megabytes of numbers(values.caches))
         for (const pipeline of numbers(values.pipelines)) {
-          const [below, at] = await withRing(nodes, 2 ** 40, 'allkeys-lru', (ring) =>
-            cpuPerWrite(ring, { type, elements, megabytes, pipeline }),
+          const cache = { type, elements, megabytes, pipeline };
+          const withWriter = <T>(use: (writer: CacheWriter) => Promise<T>): Promise<T> =>
+            withRing(nodes, 2 ** 40, 'allkeys-lru', (ring) => use(new CacheWriter(ring, cache)));
+          const [below, at] = await withWriter((free) =>
+            withWriter((full) => cpuPerWrite(free, full)),
           );
           const costs = [below.toFixed(0), at.toFixed(0), (at / below).toFixed(2)];
           rows.push([nodes, type, elements, megabytes, pipeline, ...costs].map(String));
