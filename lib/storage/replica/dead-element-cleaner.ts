@@ -23,7 +23,7 @@ import {
   type VersionVector,
 } from '../../model/causal/version-vector.ts';
 import { chunkRange, elementRange, isChunkKey, snapshotDotOf } from '../engine/element-keys.ts';
-import { familyRange, parseCleanupIndexKey } from '../engine/keys.ts';
+import { familyRange, keySuccessor, parseCleanupIndexKey } from '../engine/keys.ts';
 import type { StorageEntry } from '../engine/storage.ts';
 import type { Store } from '../engine/store.ts';
 import { isChunkReferenced } from '../records/base-snapshots.ts';
@@ -46,7 +46,8 @@ import { BulkCleanupQueue } from './bulk-cleanup-queue.ts';
 import { forEachKeyPage } from './cleanup-index-reader.ts';
 import { largeCollectionSize } from './collections/collection-discovery.ts';
 import type { Replica } from './replica.ts';
-import { type RowPage, readRowPages } from './rows/row-pages.ts';
+import type { ScannedPageHandler } from './rows/element-name-cache.ts';
+import { type RowPage, readPage, readRowPages } from './rows/row-pages.ts';
 import { nonEmpty } from './rows/row-store.ts';
 
 /** Number of rows of one key examined per tick. */
@@ -344,28 +345,35 @@ export class DeadElementCleaner {
     return outcome;
   }
 
-  /**
-   * Yields a key's element rows from storage, and caches their names if they fit. The rows of a small
-   * collection are cached too, because removing them would otherwise read each one again.
-   */
+  /** Yields a key's element rows from storage, and caches their names if they fit. */
   async *#pagesOf(meta: RecordKey): AsyncGenerator<RowPage, void, void> {
-    const { rows } = this.#replica;
-    const cacheNames = rows.elementNames.startScan(meta);
+    const cacheNames = this.#replica.rows.elementNames.startScan(meta);
+    const first = await this.#firstPage(meta, cacheNames);
+    yield first;
+    const last = first.rows.at(-1);
+    if (first.isLast || last === undefined) return;
+    const rest = { ...elementRange(meta.storageKey), from: keySuccessor(last.key) };
+    for await (const page of readRowPages(this.#store, rest, pageRows)) {
+      cacheNames(page.rows, page.isLast);
+      yield page;
+    }
+  }
+
+  /** Caches the rows of a small collection, because removing them would otherwise read each one again. */
+  async #firstPage(meta: RecordKey, cacheNames: ScannedPageHandler): Promise<RowPage> {
     const scans = this.#undisturbedScans;
     scans.set(meta.id, cacheNames);
     try {
       await this.#store.readable();
-      const range = { ...elementRange(meta.storageKey), precedesRemoval: true };
-      for await (const page of readRowPages(this.#store, range, pageRows)) {
-        cacheNames(page.rows, page.isLast);
-        if (scans.get(meta.id) === cacheNames) {
-          scans.delete(meta.id);
-          this.#typicalRows += (page.rows.length - this.#typicalRows) / 16;
-          for (const { key, value } of page.isLast ? page.rows : [])
-            if (this.#store.verify(key, value)) rows.cacheStored(childRecordKey(meta, key), value);
-        }
-        yield page;
-      }
+      const { from, to } = elementRange(meta.storageKey);
+      const page = await readPage(this.#store, { from, to, precedesRemoval: true }, pageRows);
+      cacheNames(page.rows, page.isLast);
+      this.#typicalRows += (page.rows.length - this.#typicalRows) / 16;
+      if (page.isLast && scans.get(meta.id) === cacheNames)
+        for (const { key, value } of page.rows)
+          if (this.#store.verify(key, value))
+            this.#replica.rows.cacheStored(childRecordKey(meta, key), value);
+      return page;
     } finally {
       if (scans.get(meta.id) === cacheNames) scans.delete(meta.id);
     }
@@ -402,11 +410,9 @@ export class DeadElementCleaner {
       rows.reduce((bytes, { key, value }) => bytes + key.length + value.length, 0);
     const cached = this.#replica.rows.peekElements(meta);
     if (cached !== undefined) return sum(cached);
-    for await (const { rows, isLast } of this.#pagesOf(meta)) {
-      if (isLast) return sum(rows);
-      break;
-    }
-    return Number.POSITIVE_INFINITY;
+    const cacheNames = this.#replica.rows.elementNames.startScan(meta);
+    const { rows, isLast } = await this.#firstPage(meta, cacheNames);
+    return isLast ? sum(rows) : Number.POSITIVE_INFINITY;
   }
 
   async #readSeen(meta: RecordKey): Promise<VersionVector> {

@@ -111,7 +111,11 @@ export class RecordStaging implements ReplicaStore {
       canSkipLoad?.(this.#recordOf(recordKey, found, nowMs)) !== true;
     const run = (find: FindRow): MaybePromise<T> => {
       const missing = recordKeys.filter((recordKey) => needsLoad(recordKey, find(recordKey)));
-      if (missing.length === 0) {
+      // Loading one of several collections could evict another, so they are pinned first.
+      const [only] = recordKeys.length === 1 ? missing : noKeys;
+      const isLoaded =
+        only !== undefined && collections.loadFromMemory(only, nonEmpty(find(only) ?? emptyBytes));
+      if (isLoaded || missing.length === 0) {
         if (canSkipLoad !== undefined) this.#loadInBackground(recordKeys, find);
         return body((recordKey, flushedBy) => {
           const found = find(recordKey);

@@ -271,7 +271,8 @@ export class Sweeper {
   ): Promise<void> {
     const mustBeEmpty =
       indexKind !== 'expires' && !recordKey.isElement && this.#options.isSingleNode();
-    if (mustBeEmpty && !(await this.#clearElements(recordKey))) return;
+    const hasElements = mustBeEmpty && this.#replica.rows.mayHoldElements(recordKey);
+    if (hasElements && !(await this.#clearElements(recordKey))) return;
     await processCleanupEntry(this.#replica, this.#store, indexKey, (stored, isFlushed) =>
       this.#chooseAction(recordKey, stored, isFlushed),
     );

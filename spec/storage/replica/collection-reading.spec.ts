@@ -39,7 +39,6 @@ describe('CollectionLoader', () => {
       onCorruption: noop,
       isOnlyDataHolder: () => false,
       readRow: () => undefined,
-      peekElements: () => undefined,
       yieldToOthers: async () => {},
     };
     const { indexes } = harness.replica.elements.collections;

@@ -37,8 +37,6 @@ export interface CollectionLoaderDeps {
   isOnlyDataHolder(): boolean;
   /** Returns an element's latest row, an empty buffer if it is absent, or undefined on failure. */
   readRow(element: RecordKey): Buffer | undefined;
-  /** Returns all committed element rows if they are in memory, as views that are valid for this tick. */
-  peekElements(meta: RecordKey): readonly StorageEntry[] | undefined;
 }
 
 interface Change {
@@ -210,7 +208,7 @@ export class CollectionLoader {
     }
     const elementRows = { ...elementRange(storageKey), to: chunkRange(storageKey).from };
     let count = 0;
-    const take = (rows: readonly StorageEntry[]): void => {
+    await this.#readRows(elementRows, pageRows, (rows) => {
       const wasLarge = count >= largeCollectionSize;
       count += rows.length;
       if (count >= largeCollectionSize && !wasLarge) onLargeLoad(this.done);
@@ -219,10 +217,7 @@ export class CollectionLoader {
           this.#pendingDeletes.size > 0 && this.#pendingDeletes.has(hashableKey(key));
         if (!isBeingDeleted) collection.loadRow(key, storageKey.length, value);
       }
-    };
-    const cached = this.#deps.peekElements(this.#meta);
-    if (cached === undefined) await this.#readRows(elementRows, pageRows, take);
-    else take(cached.filter(({ key }) => !isChunkKey(key, storageKey.length)));
+    });
     await runInSlices(collection.finishLoad());
     // The row may have removed or changed an element of the base snapshot, which must not return.
     if (this.#deps.isOnlyDataHolder())

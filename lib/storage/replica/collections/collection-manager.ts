@@ -9,6 +9,7 @@ import { type MaybePromise, noop } from '../../../base/maybe-promise.ts';
 import type { System } from '../../../base/runtime/interfaces.ts';
 import { WeightedSemaphore } from '../../../base/runtime/weighted-semaphore.ts';
 import { isChunkKey } from '../../engine/element-keys.ts';
+import type { StorageEntry } from '../../engine/storage.ts';
 import type { Store } from '../../engine/store.ts';
 import { isChunkReferenced } from '../../records/base-snapshots.ts';
 import type { FlushTimestamps } from '../../records/flush-timestamps.ts';
@@ -30,6 +31,8 @@ export interface CollectionManagerOptions extends CollectionLoaderDeps {
   flushed(): FlushTimestamps;
   /** Returns the uncommitted element rows of a collection. */
   pendingElementsOf(meta: RecordKey): readonly PendingWrite[];
+  /** Returns all committed element rows if they are in memory, as views that are valid for this tick. */
+  peekElements(meta: RecordKey): readonly StorageEntry[] | undefined;
   /** Returns false only if storage definitely has no elements for the key. */
   mayHoldElements(meta: RecordKey): boolean;
 }
@@ -150,8 +153,23 @@ export class CollectionManager {
    * is the key's latest row.
    */
   load(meta: RecordKey, row: Buffer | undefined): MaybePromise<void> {
-    if (this.find(meta, row) !== undefined) return undefined;
+    if (this.find(meta, row) !== undefined || this.loadFromMemory(meta, row)) return undefined;
     return this.#loadOnDemand(meta, row);
+  }
+
+  /** Loads a small collection at once if all its rows are cached. Returns false otherwise. */
+  loadFromMemory(meta: RecordKey, row: Buffer | undefined): boolean {
+    if (this.isLoading(meta) || this.indexes.directory.get(meta) !== undefined) return false;
+    const rows = this.#options.peekElements(meta);
+    if (rows === undefined || this.#options.pendingElementsOf(meta).length > 0) return false;
+    const collection = this.#createEmpty(meta, row);
+    const metaKeyBytes = meta.storageKey.length;
+    const hasChunks = rows.some(({ key }) => isChunkKey(key, metaKeyBytes));
+    if (hasChunks || collection.snapshots.length > 0) return false;
+    for (const { key, value } of rows) collection.loadRow(key, metaKeyBytes, value);
+    this.#attachPages(meta, collection);
+    this.#cache.put(meta, collection);
+    return true;
   }
 
   /** Loads elements hidden by a concurrently written string, which ordinary commands never load. */
