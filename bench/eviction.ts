@@ -160,6 +160,11 @@ class CacheWriter {
     while ((await this.#size()) < this.#cache.megabytes * 2 ** 20) await this.#write(batchSize);
   }
 
+  /** Stores as many collections again, which replaces the contents of a full cache. */
+  async turnOver(): Promise<void> {
+    for (const end = 2 * this.#written; this.#written < end; ) await this.#write(batchSize);
+  }
+
   async limitToCurrentSize(): Promise<void> {
     const limit = await this.#size();
     await Promise.all(this.#nodes.map(({ client }) => client.config('SET', 'maxmemory', limit)));
@@ -203,6 +208,7 @@ async function cpuPerWrite(
 ): Promise<readonly [number, number]> {
   await Promise.all([free.fill(), full.fill()]);
   await full.limitToCurrentSize();
+  await Promise.all([free.turnOver(), full.turnOver()]);
   for (let turn = 0; turn < warmUpTurns; turn += 1) await Promise.all([free.turn(), full.turn()]);
   let [below, at] = [0, 0];
   for (let turn = 0; turn < measuredTurns; turn += 1) {
