@@ -181,7 +181,8 @@ export class Evictor {
 
   async #measure(candidate: Candidate): Promise<number> {
     if (!candidate.isCollection) return candidate.bytes;
-    return candidate.bytes + (await this.#deps.sweeper.deadElements.sizeOf(recordKeyOf(candidate)));
+    const { deadElements } = this.#deps.sweeper;
+    return candidate.bytes + (await deadElements.prepareDeletion(recordKeyOf(candidate)));
   }
 
   async #evictOne(candidate: Candidate, onlyWithTtl: boolean): Promise<boolean> {

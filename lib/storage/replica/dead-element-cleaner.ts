@@ -359,8 +359,15 @@ export class DeadElementCleaner {
     }
   }
 
-  /** Caches the rows of a small collection, because removing them would otherwise read each one again. */
-  async #firstPage(meta: RecordKey, cacheNames: ScannedPageHandler): Promise<RowPage> {
+  /**
+   * Caches the rows of a small collection, because removing them would otherwise read each one again.
+   * Passes them to `onComplete` at a moment when they are all of its committed rows.
+   */
+  async #firstPage(
+    meta: RecordKey,
+    cacheNames: ScannedPageHandler,
+    onComplete: (rows: readonly StorageEntry[]) => void = noop,
+  ): Promise<RowPage> {
     const scans = this.#undisturbedScans;
     scans.set(meta.id, cacheNames);
     try {
@@ -369,10 +376,11 @@ export class DeadElementCleaner {
       const page = await readPage(this.#store, { from, to, precedesRemoval: true }, pageRows);
       cacheNames(page.rows, page.isLast);
       this.#typicalRows += (page.rows.length - this.#typicalRows) / 16;
-      if (page.isLast && scans.get(meta.id) === cacheNames)
-        for (const { key, value } of page.rows)
-          if (this.#store.verify(key, value))
-            this.#replica.rows.cacheStored(childRecordKey(meta, key), value);
+      if (!page.isLast || scans.get(meta.id) !== cacheNames) return page;
+      const intact = page.rows.filter(({ key, value }) => this.#store.verify(key, value));
+      for (const { key, value } of intact)
+        this.#replica.rows.cacheStored(childRecordKey(meta, key), value);
+      if (intact.length === page.rows.length) onComplete(intact);
       return page;
     } finally {
       if (scans.get(meta.id) === cacheNames) scans.delete(meta.id);
@@ -402,17 +410,22 @@ export class DeadElementCleaner {
   }
 
   /**
-   * Returns the size of a key's element rows, or infinity if they exceed a page. It caches their names,
-   * so that removing them needs no second scan.
+   * Returns the size of a key's element rows, or infinity if they exceed a page. It also loads a small
+   * collection, so that deleting it and removing its rows needs no second scan.
    */
-  async sizeOf(meta: RecordKey): Promise<number> {
-    const sum = (rows: readonly StorageEntry[]): number =>
-      rows.reduce((bytes, { key, value }) => bytes + key.length + value.length, 0);
-    const cached = this.#replica.rows.peekElements(meta);
-    if (cached !== undefined) return sum(cached);
-    const cacheNames = this.#replica.rows.elementNames.startScan(meta);
-    const { rows, isLast } = await this.#firstPage(meta, cacheNames);
-    return isLast ? sum(rows) : Number.POSITIVE_INFINITY;
+  async prepareDeletion(meta: RecordKey): Promise<number> {
+    const { rows, elements } = this.#replica;
+    const load = (found: readonly StorageEntry[]): void => {
+      const row = rows.peekForUpdate(meta);
+      if (row !== undefined && row.length > 0) elements.collections.loadFrom(meta, row, found);
+    };
+    const cached = rows.peekElements(meta);
+    if (cached !== undefined) {
+      load(cached);
+      return sizeOf(cached);
+    }
+    const page = await this.#firstPage(meta, rows.elementNames.startScan(meta), load);
+    return page.isLast ? sizeOf(page.rows) : Number.POSITIVE_INFINITY;
   }
 
   async #readSeen(meta: RecordKey): Promise<VersionVector> {
@@ -479,6 +492,10 @@ export class DeadElementCleaner {
     );
     return dropped.includes(true);
   }
+}
+
+function sizeOf(rows: readonly StorageEntry[]): number {
+  return rows.reduce((bytes, { key, value }) => bytes + key.length + value.length, 0);
 }
 
 function joinVersionVectors(rows: readonly StorageEntry[]): VersionVector {

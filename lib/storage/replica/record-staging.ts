@@ -111,11 +111,7 @@ export class RecordStaging implements ReplicaStore {
       canSkipLoad?.(this.#recordOf(recordKey, found, nowMs)) !== true;
     const run = (find: FindRow): MaybePromise<T> => {
       const missing = recordKeys.filter((recordKey) => needsLoad(recordKey, find(recordKey)));
-      // Loading one of several collections could evict another, so they are pinned first.
-      const [only] = recordKeys.length === 1 ? missing : noKeys;
-      const isLoaded =
-        only !== undefined && collections.loadFromMemory(only, nonEmpty(find(only) ?? emptyBytes));
-      if (isLoaded || missing.length === 0) {
+      if (missing.length === 0) {
         if (canSkipLoad !== undefined) this.#loadInBackground(recordKeys, find);
         return body((recordKey, flushedBy) => {
           const found = find(recordKey);

@@ -117,7 +117,6 @@ export class Replica {
       system,
       indexLimits: options.indexLimits,
       readRow: (element) => this.rows.readUnordered(element),
-      peekElements: (meta) => this.rows.peekElements(meta),
       yieldToOthers: () => yieldToEventLoop(system.timers),
       maxBytes: options.cacheBytes * (1 / 2 - nameCacheShare),
       flushed,

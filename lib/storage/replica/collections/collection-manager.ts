@@ -31,8 +31,6 @@ export interface CollectionManagerOptions extends CollectionLoaderDeps {
   flushed(): FlushTimestamps;
   /** Returns the uncommitted element rows of a collection. */
   pendingElementsOf(meta: RecordKey): readonly PendingWrite[];
-  /** Returns all committed element rows if they are in memory, as views that are valid for this tick. */
-  peekElements(meta: RecordKey): readonly StorageEntry[] | undefined;
   /** Returns false only if storage definitely has no elements for the key. */
   mayHoldElements(meta: RecordKey): boolean;
 }
@@ -153,23 +151,22 @@ export class CollectionManager {
    * is the key's latest row.
    */
   load(meta: RecordKey, row: Buffer | undefined): MaybePromise<void> {
-    if (this.find(meta, row) !== undefined || this.loadFromMemory(meta, row)) return undefined;
+    if (this.find(meta, row) !== undefined) return undefined;
     return this.#loadOnDemand(meta, row);
   }
 
-  /** Loads a small collection at once if all its rows are cached. Returns false otherwise. */
-  loadFromMemory(meta: RecordKey, row: Buffer | undefined): boolean {
-    if (this.isLoading(meta) || this.indexes.directory.get(meta) !== undefined) return false;
-    const rows = this.#options.peekElements(meta);
-    if (rows === undefined || this.#options.pendingElementsOf(meta).length > 0) return false;
+  /** Like `load`, for a caller that has all committed element rows. May leave it to a later `load`. */
+  loadFrom(meta: RecordKey, row: Buffer, rows: readonly StorageEntry[]): void {
+    if (!this.needsLoad(meta, row) || this.isLoading(meta)) return;
+    if (this.indexes.directory.get(meta) !== undefined) return;
+    if (this.#options.pendingElementsOf(meta).length > 0) return;
     const collection = this.#createEmpty(meta, row);
     const metaKeyBytes = meta.storageKey.length;
     const hasChunks = rows.some(({ key }) => isChunkKey(key, metaKeyBytes));
-    if (hasChunks || collection.snapshots.length > 0) return false;
+    if (hasChunks || collection.snapshots.length > 0) return;
     for (const { key, value } of rows) collection.loadRow(key, metaKeyBytes, value);
     this.#attachPages(meta, collection);
     this.#cache.put(meta, collection);
-    return true;
   }
 
   /** Loads elements hidden by a concurrently written string, which ordinary commands never load. */
