@@ -82,6 +82,9 @@ function bundle(cwd: string): void {
   writeFileSync(join(cwd, 'dist', 'index.d.ts'), '');
   const { PATH: path } = process.env;
   const env = { ...process.env, PATH: `${tools}${delimiter}${path}` };
+  const consoleScript = join(cwd, 'scripts', 'bundle-console.mjs');
+  if (existsSync(consoleScript))
+    execFileSync(process.execPath, [consoleScript], { cwd, env, stdio: 'pipe' });
   execFileSync('sh', ['scripts/bundle.sh'], { cwd, env, stdio: 'pipe' });
 }
 
