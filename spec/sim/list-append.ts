@@ -110,7 +110,7 @@ class Appends {
   async #transact(node: number, keys: readonly string[]): Promise<void> {
     const txn = this.#begin(keys, []);
     const commands = txn.operations.map(commandOf);
-    const declared = this.#random.chance(0.7) ? keys : keys.slice(0, 1);
+    const declared = this.#random.chance(0.7) ? keys : keys.slice(0, this.#random.below(2));
     const requests = this.#random.chance(0.6)
       ? [['MULTI'], ...commands, ['EXEC']]
       : [['EVAL', script, declared.length, ...declared, JSON.stringify(commands)]];

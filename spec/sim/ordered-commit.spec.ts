@@ -48,6 +48,35 @@ describe('ordered commit', () => {
     });
   }
 
+  for (const declared of [[], ['declared']])
+    it(`fences a script that declares ${declared.length} keys and then uses a strict one`, async () => {
+      const ring = await new SimRing(1, {
+        nodes: 5,
+        directives: { 'quorum-strict-db': '1 yes' },
+      }).bootstrap();
+      await ring.time.advance(3000);
+      const orderedCommits = async (): Promise<number> => {
+        let sum = 0;
+        for (const node of ring.present)
+          sum += Number(
+            /ordered_commits:(\d+)/.exec(`${await ring.run(node, 'INFO', 'dynamo')}`)?.[1],
+          );
+        return sum;
+      };
+      const script = "redis.call('SELECT', 1) return redis.call('RPUSH', 'list', 'x')";
+      for (const node of ring.present) {
+        expect(await ring.run(node, 'EVAL', script, declared.length, ...declared)).to.equal(
+          node + 1,
+        );
+        expect(await orderedCommits()).to.equal(node + 1);
+      }
+      const flushing = `redis.call('SELECT', 1) redis.call('LLEN', 'list') return redis.call('FLUSHDB')`;
+      for (const node of ring.present)
+        expect(await ring.run(node, 'EVAL', flushing, declared.length, ...declared)).to.equal(
+          '+OK',
+        );
+    });
+
   it('serializes strict and default writers of one key in a healthy ring', async () => {
     const { ring } = await startRing(5, 'no');
     const write = async (node: number, strict: string) => {

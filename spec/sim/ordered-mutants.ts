@@ -113,6 +113,18 @@ export const orderedMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'undeclared-keys-unfenced',
+    why: 'a script that declares no key commits without a ballot',
+    only: 'list-append',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/executor.ts',
+        find: 'request.isOrdered = true;',
+        replace: ';',
+      },
+    ],
+  },
+  {
     name: 'request-overtakes-retry',
     why: 'a request executes although the one before it has failed and will be retried',
     only: 'list-append',

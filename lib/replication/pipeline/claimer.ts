@@ -306,12 +306,12 @@ export class Claimer {
   /** True if a majority of the voters would still have the request's receipt. */
   #areReceiptsComplete(request: WriteRequest, { votes }: Election): boolean {
     const { consensus, ring, system } = this.#deps;
-    const { doubts, identity, slots } = request;
+    const { doubts, identity, recordKeys } = request;
     const ageMs = system.clock.monotonicMs() - doubtSinceMs(request);
     if (doubts === undefined && identity?.attempt === 0 && ageMs < youngMs) return true;
     if (((identity ?? doubts?.[0])?.layout ?? 0) < ring.oldest) return false;
     return isQuorum(
-      consensus.voters.of(slots[0] ?? 0),
+      consensus.voters.of(recordKeys[0]?.slot ?? 0),
       (member) => (votes.get(member)?.memoryMs ?? 0) > ageMs,
     );
   }

@@ -17,7 +17,12 @@ export function shouldOrder(
   deps: Pick<PeerCallDeps, 'ring' | 'settings'>,
   request: WriteRequest,
 ): boolean {
-  const first = request.recordKeys[0];
-  if (first === undefined || request.access === 'context' || request.policy.isDirect) return false;
-  return usesOrderedCommit(deps, first.db, request.policy.strict, request.r, request.w);
+  const { access, policy, r, recordKeys, w } = request;
+  if (access === 'context' || policy.isDirect) return false;
+  let lastDb = -1;
+  for (const { db } of recordKeys) {
+    if (db !== lastDb && usesOrderedCommit(deps, db, policy.strict, r, w)) return true;
+    lastDb = db;
+  }
+  return false;
 }

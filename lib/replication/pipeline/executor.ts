@@ -17,7 +17,7 @@ import type { ReplicaStore, StagedRow } from '../../storage/replica/record-store
 import type { MutationResult } from '../../storage/replica/replica.ts';
 import type { StagedRecord } from '../../storage/replica/staged-record.ts';
 import type { UpdateResult } from '../coordinator/common/coordinator.ts';
-import type { LeadershipView } from '../coordinator/common/deps.ts';
+import type { LeadershipView, OperationSettings } from '../coordinator/common/deps.ts';
 import type { OperationCounts } from '../coordinator/common/operation-counts.ts';
 import { executeUpdate } from '../coordinator/common/update-core.ts';
 import { StepCache } from '../transactions/step-cache.ts';
@@ -26,6 +26,7 @@ import type { TransactionBackend } from '../transactions/transaction-backend.ts'
 import type { Batch } from './batch.ts';
 import type { ExecutedTransaction } from './commit.ts';
 import { newMemberNotReadyError } from './commit.ts';
+import { shouldOrder } from './commit-mode.ts';
 import type { ExecutionContext } from './execution.ts';
 import { Execution } from './execution.ts';
 import { KeyRequest } from './key-request.ts';
@@ -46,6 +47,7 @@ export interface ExecutorDeps {
   readonly leadership: LeadershipView;
   readonly records: ReplicaStore;
   readonly ring: RingView;
+  readonly settings: () => OperationSettings;
   readonly system: System;
   readonly transport: Pick<Transport, 'announceBusy'>;
   /** True if no other node holds any data. */
@@ -277,6 +279,7 @@ export class Executor {
       return;
     }
     const mayUseAnyKey = request.isSingleNode || this.#spansGroups(request);
+    const isDirect = !request.isSingleNode && !shouldOrder(this.#deps, request);
     try {
       request.prepareRerun(
         txn,
@@ -287,6 +290,8 @@ export class Executor {
       void Promise.resolve().then(() => request.fail(error));
       return;
     }
+    // A script that has declared no key, or none in a strict database, must be fenced as well.
+    if (isDirect && shouldOrder(this.#deps, request)) request.isOrdered = true;
     const resume = (): void => {
       request.waitsFor = undefined;
       if (request.isExtensible) request.extendDeadline(request.recordKeys.length * recordMs);

@@ -187,7 +187,9 @@ export class WritePipeline implements RequestListener {
     const isRouted = request.isRouted && !request.isSingleNode;
     if (isRouted && this.#router.retry(request, error)) return;
     const failure = request.errorToReport(error);
-    if (failure === needsDirectCommit && request.origin === 'internal') {
+    // No other node repeats a request that only this node has chosen to order.
+    const isOwnChoice = !request.isRouted && request.identity === undefined;
+    if (failure === needsDirectCommit && isOwnChoice) {
       request.isOrdered = false;
       void Promise.resolve().then(() => this.#lock(request));
       return;
