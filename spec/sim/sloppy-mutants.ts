@@ -218,6 +218,18 @@ export const sloppyMutants = [
     ],
   },
   {
+    name: 'old-removal-hides-snapshot',
+    why: 'a removal from an earlier generation of the key applies to its new base snapshot',
+    spec: 'spec/storage/replica/snapshot-loader.spec.ts',
+    edits: [
+      {
+        file: 'lib/storage/replica/collections/snapshot-loader.ts',
+        find: '!coversDot(cleared, sibling.dot)',
+        replace: 'true',
+      },
+    ],
+  },
+  {
     name: 'snapshot-hides-removal',
     why: 'a removal does not apply to a base snapshot that it has not seen',
     spec: 'spec/sim/partition-merges.spec.ts',

@@ -515,17 +515,31 @@ export class KeyElements {
 
   /**
    * Installs a snapshot, whose chunks are already stored, in an empty collection. Returns false if
-   * the key has since been overwritten or flushed, which invalidates the chunks.
+   * the key has since been overwritten, emptied or flushed, which invalidates the chunks.
    */
   fill(snapshotId: Dot, elements: Elements, expireAtMs = 0): boolean {
     const collection = this.#collection();
     if (elements.paged?.pager.isClosed === true) return false;
     if (coversDot(this.#meta.vv, snapshotId) || collection.flushTimestamp >= snapshotId.timestamp)
       return false;
+    if (this.#wasEmptiedSince(snapshotId)) return false;
     if (this.#changes.ringOwners() === undefined && !this.#hasChunksOf(snapshotId)) return false;
     this.#startGeneration(expireAtMs, [snapshotId]);
     collection.installSnapshot(elementKinds[this.kind], elements, snapshotId);
     return true;
+  }
+
+  /**
+   * True if the key's tombstone does not cover the removals that preceded it. If they are later than
+   * the snapshot, their markers would apply to it (rule: kept elements).
+   */
+  #wasEmptiedSince(snapshotId: Dot): boolean {
+    const { vv } = this.#meta;
+    const endedAt = Math.max(0, ...vv.map(({ timestamp }) => timestamp));
+    return this.#collection().seen.some(
+      (dot) =>
+        dot.timestamp > snapshotId.timestamp && dot.timestamp < endedAt && !coversDot(vv, dot),
+    );
   }
 
   /**

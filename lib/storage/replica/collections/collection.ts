@@ -272,7 +272,7 @@ export class Collection implements IndexOwner {
     if (this.#snapshotLoader !== undefined) {
       const record = withoutFlushed(readRecord(row), this.flushTimestamp);
       const visible = winningElementSibling(this.#cleared, record.siblings);
-      if (this.#snapshotLoader.applyRow(name, kind, record, visible)) {
+      if (this.#snapshotLoader.applyRow(name, kind, record, visible, this.#cleared)) {
         this.markSeen(record.vv);
         return;
       }

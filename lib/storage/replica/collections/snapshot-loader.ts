@@ -12,7 +12,12 @@ import {
   type Sibling,
   siblingKind,
 } from '../../../model/causal/record.ts';
-import { coversDot, type Dot, emptyVersionVector } from '../../../model/causal/version-vector.ts';
+import {
+  coversDot,
+  type Dot,
+  emptyVersionVector,
+  type VersionVector,
+} from '../../../model/causal/version-vector.ts';
 import { chunkKind, decodeChunk } from '../../../model/collections/chunks.ts';
 import type { Elements } from '../../../model/collections/elements.ts';
 import { addsToSnapshot, winningElementSibling } from '../../records/element-values.ts';
@@ -64,18 +69,22 @@ export class BaseSnapshotLoader {
 
   /**
    * Applies an element's own row. It supersedes the element in every snapshot that it has seen or
-   * that precedes its override marker, and the latest remaining value wins. Returns false if no snapshot is of this kind.
+   * that precedes its override marker, and the latest remaining value wins. A marker that `cleared`
+   * covers belongs to an earlier generation of the key. Returns false if no snapshot is of this kind.
    */
   applyRow(
     name: string,
     kind: number,
     { vv, siblings }: Record,
     visible: Sibling | undefined,
+    cleared: VersionVector,
   ): boolean {
     const loaded = this.snapshots.filter((snapshot) => snapshot.kind === kind);
     const newest = loaded.at(-1);
     if (newest === undefined) return false;
-    const marker = siblings.findLast((sibling) => sibling.kind === siblingKind.chunkOverride);
+    const marker = siblings.findLast(
+      (sibling) => sibling.kind === siblingKind.chunkOverride && !coversDot(cleared, sibling.dot),
+    );
     const overriddenAt = visible === undefined ? (marker?.dot.timestamp ?? 0) : 0;
     for (const { dot, elements } of loaded)
       if (coversDot(vv, dot) || dot.timestamp < overriddenAt) elements.remove(name);
