@@ -534,8 +534,8 @@ export class KeyElements {
    * the snapshot, their markers would apply to it (rule: kept elements).
    */
   #wasEmptiedSince(snapshotId: Dot): boolean {
-    const { vv } = this.#meta;
-    const endedAt = Math.max(0, ...vv.map(({ timestamp }) => timestamp));
+    const { vv, siblings } = this.#meta.record;
+    const endedAt = Math.max(0, ...siblings.map(({ dot }) => dot.timestamp));
     return this.#collection().seen.some(
       (dot) =>
         dot.timestamp > snapshotId.timestamp && dot.timestamp < endedAt && !coversDot(vv, dot),
