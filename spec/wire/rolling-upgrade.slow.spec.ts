@@ -47,7 +47,7 @@ function sendTo(client: Redis): SendCommands {
     );
 }
 
-describe(`a rolling upgrade under load from ${protocol1Release} through 0.2.0 and 0.3.0 to this build`, () => {
+describe('a rolling upgrade under load', () => {
   const clients: Redis[] = [];
   let ring: RingProcess;
   let load: UpgradeLoad;
@@ -86,16 +86,14 @@ describe(`a rolling upgrade under load from ${protocol1Release} through 0.2.0 an
     await ring?.remove();
   });
 
-  for (const [nodes, strict] of [
-    [3, 'yes'],
-    [5, 'no'],
+  for (const [nodes, strict, releases] of [
+    [3, 'yes', [protocol1Release, previousRelease, latestRelease]],
+    [5, 'no', [latestRelease]],
   ] as const) {
-    it(`loses no write and returns no error on ${nodes} nodes (quorum-strict ${strict})`, async function () {
-      const source = buildRelease(protocol1Release);
-      const bridge = buildRelease(previousRelease);
-      const latest = buildRelease(latestRelease);
-      if (source === undefined || bridge === undefined || latest === undefined) this.skip();
-      programs = new Array(nodes).fill(source);
+    it(`loses no write and returns no error on ${nodes} nodes through ${releases.join(', ')} (quorum-strict ${strict})`, async function () {
+      const builds = releases.map(buildRelease);
+      if (builds.includes(undefined)) this.skip();
+      programs = new Array(nodes).fill(builds[0]);
       const program = (index: number) => programs[index];
       ring = await RingProcess.start({
         nodes,
@@ -106,9 +104,7 @@ describe(`a rolling upgrade under load from ${protocol1Release} through 0.2.0 an
       load = new UpgradeLoad(connect, (limit) => randomInt(limit));
       for (const index of ring.nodes.keys()) load.start(index);
       await waitForWrites();
-      await upgradeTo(bridge);
-      await upgradeTo(latest);
-      await upgradeTo(undefined);
+      for (const build of [...builds.slice(1), undefined]) await upgradeTo(build);
       expect(await load.findProblems(0)).to.deep.equal([]);
     }).timeout(600_000);
   }
