@@ -127,7 +127,7 @@ export const orderedMutants: readonly Mutant[] = [
   {
     name: 'request-overtakes-retry',
     why: 'a request executes although the one before it has failed and will be retried',
-    only: 'list-append',
+    spec: 'spec/sim/ordered-commit.spec.ts',
     edits: [
       {
         file: 'lib/replication/pipeline/request-chain.ts',

@@ -293,7 +293,7 @@ for (const owners of [1, 0]) {
 
 describe('a bulk removal that an owner has missed', () => {
   for (const [title, size, removed] of [
-    ['rewrites a few elements', 3000, 2990],
+    ['rewrites a few elements', 10_020, 10_010],
     ['writes a base snapshot', 12_000, 10_500],
   ] as const) {
     it(`does not restore what that owner removes, if it ${title}`, async () => {
@@ -305,7 +305,8 @@ describe('a bulk removal that an owner has missed', () => {
         key = await split.newKey(1);
       const members = numbered(size);
       await split.majority(`ZADD ${key} ${members.map((one, at) => `${at} ${one}`).join(' ')}`);
-      await split.ring.time.advance(1000);
+      // Just after their start, the owners would wait for each other and so notice the cut.
+      await split.ring.time.advance(30_000);
       split.cut();
       expect(await split.majority(`ZREMRANGEBYRANK ${key} 0 ${removed - 1}`)).to.equal(removed);
       await split.ring.time.advance(3000);
