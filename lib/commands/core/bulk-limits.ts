@@ -2,7 +2,7 @@
 import { defaultChunkBytes } from '../../model/collections/chunks.ts';
 
 export interface BulkLimits {
-  /** Collections up to this size are stored as one record per element. */
+  /** A bulk write of more elements than this stores them in chunks instead of one record each. */
   readonly maxUnchunkedElements: number;
   readonly chunkBytes: number;
   /** Fewer elements than this are removed one by one. */

@@ -169,7 +169,8 @@ export class Evictor {
     const excessBytes = usedBytes - limitBytes * targetShare;
     const goal = { bytes: excessBytes, samples: samples * strictness, keys };
     const chosen = this.#selector.select(scored, goal).map(({ candidate }) => candidate);
-    // The collections may be far larger than the average. The size of the last one does not matter.
+    // The selection assumed collections of average size. Measure them, and keep only as many victims
+    // as the goal needs. No victim follows the last one, so its size cannot change the result.
     const sizes = await Promise.all(chosen.slice(0, -1).map((one) => this.#measure(one)));
     let bytes = 0;
     const last = sizes.findIndex((size) => {

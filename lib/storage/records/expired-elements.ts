@@ -15,7 +15,7 @@ export function statusUnderKey(meta: Buffer, element: Buffer): RecordStatus | un
   const { state } = readRecordStatus(element);
   if (readRecordStatus(meta).state === 'expired') return isLiveState(state) ? shadowed : undefined;
   if (state !== 'shadowed') return undefined;
-  // An element has no expiry time of its own, so the clock does not matter.
+  // An element's record never expires by itself, so any time gives the same status.
   const status = computeRecordStatus(readRecord(element), 0);
   return isLiveState(status.state) ? status : undefined;
 }
