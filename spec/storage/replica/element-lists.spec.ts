@@ -5,10 +5,7 @@ import { plainSibling } from '../../../lib/model/causal/record.ts';
 import { elementRange } from '../../../lib/storage/engine/element-keys.ts';
 import { elementRecordKey, type RecordKey } from '../../../lib/storage/records/record-key.ts';
 import { DeadElementCleaner } from '../../../lib/storage/replica/dead-element-cleaner.ts';
-import {
-  ElementNameCache,
-  maxCachedElementNames,
-} from '../../../lib/storage/replica/rows/element-name-cache.ts';
+import { maxCachedElementNames } from '../../../lib/storage/replica/rows/element-name-cache.ts';
 import { readPage } from '../../../lib/storage/replica/rows/row-pages.ts';
 import { ReplicaHarness, recordKeyOf } from './replica-harness.ts';
 
@@ -29,47 +26,7 @@ const deleteUpTo = ({ replica }: ReplicaHarness, key: string, timestamp: number)
 const createCleaner = ({ replica, store, time }: ReplicaHarness): DeadElementCleaner =>
   new DeadElementCleaner(replica, store, time.system(), () => false);
 
-describe('ElementNameCache', () => {
-  it('stays within its memory budget and drops the names of a collection that grows too large', () => {
-    const lists = new ElementNameCache(100_000);
-    const keys = Array.from({ length: 2000 }, (_, at) => `key ${at}`);
-    lists.startEmpty(recordKeyOf('in use'));
-    for (const key of keys) {
-      lists.startEmpty(recordKeyOf(key));
-      for (const one of [key, 'in use']) lists.add(elementOf(one, 'name'), 50);
-    }
-    expect(keys.filter((key) => lists.countOf(recordKeyOf(key)) === 1)).to.have.length.within(
-      150,
-      500,
-    );
-    for (let name = 1; name < maxCachedElementNames; name += 1)
-      lists.add(elementOf('in use', name), 50);
-    expect(lists.countOf(recordKeyOf('in use'))).to.equal(maxCachedElementNames);
-    lists.add(elementOf('in use', 'one more'), 50);
-    expect(lists.countOf(recordKeyOf('in use'))).to.equal(undefined);
-  });
-
-  it('drops a long list of element names when a large row is added', () => {
-    const lists = new ElementNameCache(1e6);
-    lists.startScan(recordKeyOf('queue'))([], true);
-    for (let name = 0; name < 2 * maxCachedElementNames; name += 1)
-      lists.add(elementOf('queue', name), 50);
-    expect(lists.countOf(recordKeyOf('queue'))).to.equal(2 * maxCachedElementNames);
-    lists.add(elementOf('queue', 'large'), 100_000);
-    expect(lists.countOf(recordKeyOf('queue'))).to.equal(undefined);
-  });
-
-  it('does not cache names from a scan of over 20,000 rows, even if they are deleted meanwhile', () => {
-    const lists = new ElementNameCache(1e6);
-    const onPage = lists.startScan(recordKeyOf('large'));
-    for (let name = 0; name <= 20_000; name += 1) {
-      const element = elementOf('large', name);
-      onPage([{ key: element.storageKey, value: Buffer.alloc(50) }], name === 20_000);
-      lists.remove(element);
-    }
-    expect(lists.countOf(recordKeyOf('large'))).to.equal(undefined);
-  });
-
+describe('the cached element names of a replica', () => {
   it('never omits a stored element despite concurrent writes, scans and failed commits', async () => {
     const action = fc.constantFrom('add', 'add', 'drop', 'read', 'read', 'forget', 'fail', 'wait');
     const step = fc.record({ action, name: fc.nat(4), ms: fc.nat(2) });

@@ -7,14 +7,16 @@
  *
  * A list contains every element row of its key, live or dead, committed or not. A name is added
  * before its first row is submitted and removed once the row's deletion commits. Nothing is known
- * about a key without a list.
+ * about a key without a list. Short lists that have not been used recently move to the record cache.
  *
  * A key whose last row has gone is remembered apart from the lists and for longer, because a ring
  * checks it again when it purges the tombstone, minutes later.
  */
 import { allocPooled, copyInto, readLatin1, writeLatin1 } from '../../../base/bytes.ts';
+import { LinkedMap } from '../../../base/linked-map.ts';
 import type { StorageEntry } from '../../engine/storage.ts';
 import { childRecordKey, parentRecordKey, type RecordKey } from '../../records/record-key.ts';
+import type { PackedNameLists } from './packed-name-lists.ts';
 
 /** Maximum number of names cached for a collection that has not been scanned. */
 export const maxCachedElementNames = 128;
@@ -27,9 +29,14 @@ const maxScannedRows = 20_000;
 const listBytes = 200;
 const nameBytes = 48;
 
+/** Lists are packed above this share of the budget, so that few have to be dropped at its limit. */
+const packingShare = 1 / 2;
+
 const noNames: ReadonlySet<string> = new Set();
 
 interface List {
+  readonly id: string;
+  readonly hash32: number;
   /** The element suffixes (kind byte and name) of the storage keys. */
   readonly names: Set<string>;
   bytes: number;
@@ -43,28 +50,26 @@ export type ScannedPageHandler = (found: readonly StorageEntry[], isLast: boolea
 
 export class ElementNameCache {
   readonly #maxBytes: number;
-  /**
-   * Two generations of lists, by key ID. When the young generation reaches half the budget, it
-   * replaces the old one.
-   */
-  #young = new Map<string, List>();
-  #old = new Map<string, List>();
-  #youngBytes = 0;
+  readonly #packed: PackedNameLists;
+  /** By key ID, in order of last use. */
+  readonly #lists = new LinkedMap<string, List>();
+  #bytes = 0;
   /** Two generations of the IDs of keys without elements, with the same budget. */
   #youngEmpty = new Set<string>();
   #oldEmpty = new Set<string>();
   #youngEmptyBytes = 0;
 
-  constructor(maxBytes: number) {
+  constructor(maxBytes: number, packed: PackedNameLists) {
     this.#maxBytes = maxBytes;
+    this.#packed = packed;
   }
 
   /**
    * Returns an upper bound on the key's element row count, or undefined if its names are not
    * cached.
    */
-  countOf({ id }: RecordKey): number | undefined {
-    return this.#completeNames(id)?.size;
+  countOf(meta: RecordKey): number | undefined {
+    return this.#completeNames(meta)?.size;
   }
 
   /**
@@ -72,7 +77,7 @@ export class ElementNameCache {
    * long.
    */
   recordKeysOf(meta: RecordKey): readonly RecordKey[] | undefined {
-    const names = this.#completeNames(meta.id);
+    const names = this.#completeNames(meta);
     return names && names.size <= maxCachedElementNames
       ? toRecordKeys(meta, [...names].sort())
       : undefined;
@@ -80,13 +85,13 @@ export class ElementNameCache {
 
   /** Like `recordKeysOf` for a list of any length, in insertion order and in pages of `count`. */
   pagesOf(meta: RecordKey, count: number): Iterable<readonly RecordKey[]> | undefined {
-    const names = this.#completeNames(meta.id);
+    const names = this.#completeNames(meta);
     return names && toPages(meta, [...names], count);
   }
 
   /** Starts a complete, empty list for a key that is known to have no elements. */
-  startEmpty({ id }: RecordKey): void {
-    this.#create(id).isComplete = true;
+  startEmpty(meta: RecordKey): void {
+    this.#create(meta).isComplete = true;
   }
 
   /**
@@ -94,40 +99,41 @@ export class ElementNameCache {
    * completes the list.
    */
   startScan(meta: RecordKey): ScannedPageHandler {
-    const list = this.#touch(meta.id) ?? this.#create(meta.id);
+    const list = this.#touch(meta) ?? this.#create(meta);
     list.mayBeLong = true;
     let count = 0;
     return (found, isLast) => {
       count += found.length;
       if (count > maxScannedRows) {
-        this.#drop(meta.id);
+        this.#drop(meta);
         return;
       }
       for (const { key, value } of found) this.#add(meta, key, value.length);
       list.isComplete ||= isLast;
-      this.#noteIfEmpty(meta.id, list);
+      this.#noteIfEmpty(list);
     };
   }
 
   /** Adds an element's name. Call before its first row is submitted to storage. */
   add(element: RecordKey, rowBytes: number): void {
     const meta = parentRecordKey(element);
-    if (this.#forgetEmpty(meta.id) && this.#touch(meta.id) === undefined) this.startEmpty(meta);
+    if (this.#forgetEmpty(meta.id) && this.#touch(meta) === undefined) this.startEmpty(meta);
     this.#add(meta, element.storageKey, rowBytes);
   }
 
   /** Removes an element's name. Call once its row is deleted and no write to it is pending. */
   remove(element: RecordKey): void {
     const meta = parentRecordKey(element);
-    const list = this.#touch(meta.id);
+    const list = this.#touch(meta);
     if (list === undefined) return;
     const name = nameIn(element.storageKey, meta);
     if (list.names.delete(name)) this.#addBytes(list, -nameBytes - name.length);
-    this.#noteIfEmpty(meta.id, list);
+    this.#noteIfEmpty(list);
   }
 
-  #noteIfEmpty(id: string, list: List): void {
-    if (list.names.size > 0 || !list.isComplete || this.#touch(id) !== list) return;
+  #noteIfEmpty(list: List): void {
+    const { id } = list;
+    if (list.names.size > 0 || !list.isComplete || this.#lists.get(id) !== list) return;
     this.#youngEmpty.add(id);
     this.#youngEmptyBytes += nameBytes + id.length;
     if (this.#youngEmptyBytes <= this.#maxBytes / 2) return;
@@ -142,69 +148,89 @@ export class ElementNameCache {
     return this.#oldEmpty.delete(id) || wasYoung;
   }
 
+  /** Moves old lists to the record cache. Call only where views of cached rows may be invalidated. */
+  pack(): void {
+    while (this.#bytes > this.#maxBytes * packingShare) {
+      const list = this.#lists.oldest?.value as List;
+      const { isComplete, names } = list;
+      this.#delete(list);
+      if (isComplete && names.size > 0 && names.size <= maxCachedElementNames)
+        this.#packed.put(list, names);
+    }
+  }
+
   clear(): void {
-    this.#young.clear();
-    this.#old.clear();
-    this.#youngBytes = 0;
+    this.#lists.clear();
+    this.#bytes = 0;
+    this.#packed.clear();
     this.#youngEmpty.clear();
     this.#oldEmpty.clear();
     this.#youngEmptyBytes = 0;
   }
 
-  #completeNames(id: string): ReadonlySet<string> | undefined {
-    const list = this.#young.get(id) ?? this.#old.get(id);
+  #completeNames(meta: RecordKey): ReadonlySet<string> | undefined {
+    const list = this.#touch(meta);
     if (list?.isComplete === true) return list.names;
-    return this.#youngEmpty.has(id) || this.#oldEmpty.has(id) ? noNames : undefined;
+    return this.#youngEmpty.has(meta.id) || this.#oldEmpty.has(meta.id) ? noNames : undefined;
   }
 
-  #create(id: string): List {
-    this.#drop(id);
-    const list: List = { names: new Set(), bytes: 0, isComplete: false, mayBeLong: false };
-    this.#young.set(id, list);
-    this.#addBytes(list, listBytes + id.length);
+  #create(meta: RecordKey): List {
+    this.#drop(meta);
+    return this.#insert(meta, undefined);
+  }
+
+  #insert({ id, hash32 }: RecordKey, known: Set<string> | undefined): List {
+    const names = known ?? new Set<string>();
+    const isComplete = known !== undefined;
+    const list: List = { id, hash32, names, bytes: 0, isComplete, mayBeLong: false };
+    let bytes = listBytes + id.length;
+    for (const { length } of names) bytes += nameBytes + length;
+    this.#lists.set(id, list);
+    this.#addBytes(list, bytes);
     return list;
   }
 
   #add(meta: RecordKey, storageKey: Buffer, rowBytes: number): void {
-    const { id } = meta;
-    const list = this.#touch(id);
+    const list = this.#touch(meta);
     if (list === undefined) return;
     const name = nameIn(storageKey, meta);
     if (list.names.has(name)) return;
     const bytes = nameBytes + name.length;
     const isFull =
       list.names.size >= maxCachedElementNames && (!list.mayBeLong || rowBytes > maxRowBytes);
-    if (isFull || list.bytes + bytes > this.#maxBytes / 4) this.#drop(id);
+    if (isFull || list.bytes + bytes > this.#maxBytes / 4) this.#delete(list);
     else {
       list.names.add(name);
       this.#addBytes(list, bytes);
     }
   }
 
-  /** Returns the key's list and promotes it to the young generation. */
-  #touch(id: string): List | undefined {
-    const young = this.#young.get(id);
-    if (young !== undefined) return young;
-    const old = this.#old.get(id);
-    if (old === undefined) return undefined;
-    this.#old.delete(id);
-    this.#young.set(id, old);
-    this.#youngBytes += old.bytes;
-    return old;
+  /** Returns the key's list and makes it the newest. A key has either a list or a packed one. */
+  #touch(meta: RecordKey): List | undefined {
+    const list = this.#lists.get(meta.id);
+    if (list !== undefined) {
+      this.#lists.set(meta.id, list);
+      return list;
+    }
+    const names = this.#packed.take(meta);
+    return names && this.#insert(meta, names);
   }
 
-  #drop(id: string): void {
-    this.#youngBytes -= this.#touch(id)?.bytes ?? 0;
-    this.#young.delete(id);
+  #drop(meta: RecordKey): void {
+    const list = this.#touch(meta);
+    if (list !== undefined) this.#delete(list);
   }
 
-  #addBytes(young: List, bytes: number): void {
-    young.bytes += bytes;
-    this.#youngBytes += bytes;
-    if (this.#youngBytes <= this.#maxBytes / 2) return;
-    this.#old = this.#young;
-    this.#young = new Map();
-    this.#youngBytes = 0;
+  #delete({ id, bytes }: List): void {
+    this.#lists.delete(id);
+    this.#bytes -= bytes;
+  }
+
+  #addBytes(newest: List, bytes: number): void {
+    newest.bytes += bytes;
+    this.#bytes += bytes;
+    while (this.#bytes > this.#maxBytes && this.#lists.size > 1)
+      this.#delete(this.#lists.oldest?.value as List);
   }
 }
 

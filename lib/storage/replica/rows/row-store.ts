@@ -24,6 +24,7 @@ import { ElementNameCache } from './element-name-cache.ts';
 import type { KeyBloomFilter } from './key-filter.ts';
 import { KeyQueue } from './key-queue.ts';
 import { PendingWrite, PendingWriteOverlay } from './overlay.ts';
+import { PackedNameLists } from './packed-name-lists.ts';
 import { RecordCache } from './record-cache.ts';
 import type { RecordObserver } from './record-observer.ts';
 import type { RowBatch, RowSink } from './row-batch.ts';
@@ -89,7 +90,8 @@ export class RowStore implements RowSink<PendingWrite> {
     this.#slotCounts = slotCounts;
     this.#cacheBytes = cacheBytes;
     this.#cache = new RecordCache(cacheBytes);
-    this.elementNames = new ElementNameCache(cacheBytes * nameCacheShare);
+    const packed = new PackedNameLists(() => this.#cache);
+    this.elementNames = new ElementNameCache(cacheBytes * nameCacheShare, packed);
   }
 
   get cacheBytes(): number {
@@ -396,6 +398,7 @@ export class RowStore implements RowSink<PendingWrite> {
     const { recordKey, row } = pending;
     this.#overlay.add(pending);
     this.#cache.put(recordKey.memoryHash, recordKey.storageKey, row);
+    this.elementNames.pack();
   }
 
   /** Caches a row that was read from storage. It must be intact and still the latest one. */
