@@ -32,6 +32,8 @@ export interface KeyRange {
   readonly to: Buffer;
   readonly reverse?: boolean;
   readonly keysOnly?: boolean;
+  /** Marks a scan of keys. The elements of collections may then be left out. */
+  readonly skipsElements?: boolean;
   /** A hint that the rows will probably be deleted soon. */
   readonly precedesRemoval?: boolean;
 }

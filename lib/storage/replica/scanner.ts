@@ -217,7 +217,7 @@ export class KeyScanner {
     while (start < to) {
       const end = Math.min(to, endOfSlotRun(start, slots));
       const before = work;
-      const range = dataRange(start, end);
+      const range = { ...dataRange(start, end), skipsElements: true };
       let cursor = open(range);
       let read = count + 1;
       try {

@@ -19,6 +19,7 @@ const fieldOf = (n: number, field: number): Buffer =>
 const put = (key: Buffer, text = 'value'): RowChange => ({ key, row: Buffer.from(text) });
 const remove = (key: Buffer): RowChange => ({ key, row: undefined });
 const records = familyRange('data');
+const allKeys = { ...records, skipsElements: true };
 
 class Harness {
   readonly time: VirtualTime;
@@ -63,6 +64,17 @@ class Harness {
     }
     await cursor.close();
     return found;
+  }
+
+  /** Returns a function that gives the number of point reads from now on. */
+  countReads(): () => number {
+    const get = this.disk.get.bind(this.disk);
+    let reads = 0;
+    this.disk.get = (key) => {
+      reads += 1;
+      return get(key);
+    };
+    return () => reads;
   }
 
   get storedRecords(): number {
@@ -112,6 +124,7 @@ describe('InlineEngine', () => {
         );
         const before = model;
         const snapshot = harness.engine.snapshot();
+        const scan = harness.engine.cursor(allKeys);
         const work = [harness.engine.batch(changes, true)];
         if (step > seed % 20 && random.chance(0.3))
           work.push(harness.engine.convertRows() as never);
@@ -127,12 +140,17 @@ describe('InlineEngine', () => {
           await harness.time.advance(4 * random.unit());
           if (!changes.some(({ key }) => key.equals(other)))
             expect(await harness.get(other), `seed ${seed}`).to.equal(model.get(mapKey(other)));
+          if (random.chance(0.5)) await harness.read(allKeys);
           await harness.time.run(Promise.all(work));
+          await harness.time.run(scan.next(100).then(() => scan.close()));
+          for (const { key } of changes)
+            expect(await harness.get(key), `seed ${seed}`).to.equal(model.get(mapKey(key)));
           expect(await harness.read(records, snapshot)).to.deep.equal(rowsOf(before, records));
           expect((await harness.time.run(snapshot.get(other)))?.toString()).to.equal(
             before.get(mapKey(other)),
           );
         }
+        if (random.chance(0.5)) await harness.read(allKeys);
         const [from, to] = [anyKey(), anyKey()].sort(Buffer.compare) as [Buffer, Buffer];
         const some = { from, to, keysOnly: random.chance(0.3) };
         for (const keys of [records, some, elementRange(metaOf(random.below(6)))])
@@ -177,21 +195,30 @@ describe('InlineEngine', () => {
   });
 
   for (const fields of [3, 10])
-    it(`removes ${fields} elements and their key without reading them a second time`, async () => {
-      const harness = await withSmallHash();
-      const keys = range(fields).map((field) => fieldOf(0, field));
-      await harness.write(keys.map((key) => put(key)));
-      await harness.read({ ...elementRange(metaOf(0)), precedesRemoval: true });
-      const get = harness.disk.get.bind(harness.disk);
-      let reads = 0;
-      harness.disk.get = (key) => {
-        reads += 1;
-        return get(key);
-      };
-      await harness.write(keys.map(remove));
-      await harness.write([remove(metaOf(0))]);
-      expect({ reads, rows: harness.storedRecords }).to.deep.equal({ reads: 0, rows: 0 });
-    });
+    for (const origin of ['written', 'scanned'])
+      it(`removes ${fields} elements that it has ${origin}, and their key, without a read`, async () => {
+        const harness = await withSmallHash();
+        const keys = range(fields).map((field) => fieldOf(0, field));
+        await harness.write(keys.map((key) => put(key)));
+        if (origin === 'scanned') {
+          await harness.time.run(harness.engine.close());
+          await harness.open();
+          await harness.read({ ...elementRange(metaOf(0)), precedesRemoval: true });
+        }
+        const reads = harness.countReads();
+        await harness.write(keys.map(remove));
+        await harness.write([remove(metaOf(0))]);
+        expect([reads(), harness.storedRecords]).to.deep.equal([0, 0]);
+      });
+
+  it('leaves inline elements out of a scan of keys, and then serves them without a read', async () => {
+    const harness = await withSmallHash();
+    expect(await harness.read(allKeys)).to.deep.equal([[mapKey(metaOf(0)), 'value']]);
+    const reads = harness.countReads();
+    expect(await harness.get(metaOf(0))).to.equal('value');
+    expect(await harness.read(elementRange(metaOf(0)))).to.have.length(3);
+    expect(reads()).to.equal(0);
+  });
 
   it('stores the elements of a small collection in one row, and reads them without an iterator', async () => {
     const harness = await withSmallHash();

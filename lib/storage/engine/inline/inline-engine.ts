@@ -31,10 +31,11 @@ import type {
   StorageFailureHandler,
 } from '../storage.ts';
 import { type InlineLimits, planConversionStep } from './conversion.ts';
+import { ElementDigests } from './element-digests.ts';
 import { findInline, openCursor } from './inline-reads.ts';
 import { inlineKey, isSpillMarker, parentKeyOf } from './inline-row.ts';
 import { type InlineWriteDeps, writeTranslated } from './inline-writes.ts';
-import { RemovalListings } from './removal-listings.ts';
+import { ScannedRows } from './scanned-rows.ts';
 
 const version = 1;
 const stateKey = nodeMetadataKey('inline-rows');
@@ -47,7 +48,8 @@ export class InlineEngine implements StorageEngine {
   readonly #engine: StorageEngine;
   readonly #system: Pick<System, 'timers' | 'hashes' | 'log'>;
   readonly #limits: InlineLimits;
-  readonly #listings = new RemovalListings();
+  readonly #digests: ElementDigests;
+  readonly #scanned: ScannedRows;
   readonly #writeDeps: InlineWriteDeps;
   /** Collections that recently had separate rows. This only decides which row is read first. */
   readonly #spilledHints = new Set<string>();
@@ -61,16 +63,18 @@ export class InlineEngine implements StorageEngine {
 
   constructor(
     engine: StorageEngine,
-    system: Pick<System, 'timers' | 'hashes' | 'log'>,
+    system: Pick<System, 'timers' | 'hashes' | 'log' | 'random'>,
     limits: InlineLimits = defaultLimits,
   ) {
     this.files = engine.files;
     this.#engine = engine;
     this.#system = system;
     this.#limits = limits;
+    this.#digests = new ElementDigests(system.random);
+    this.#scanned = new ScannedRows(engine);
     this.#writeDeps = {
       rows: engine,
-      listings: this.#listings,
+      digests: this.#digests,
       maxInlineBytes: limits.maxInlineBytes,
       isConverted: (parent) => isBefore(parent, this.#position),
       yieldToOthers: () => yieldToEventLoop(system.timers),
@@ -78,8 +82,8 @@ export class InlineEngine implements StorageEngine {
   }
 
   async open(onFailure?: StorageFailureHandler, mode?: OpenMode): Promise<OpenResult> {
-    const result = await this.#engine.open(onFailure, mode);
-    this.#listings.clear();
+    const result = await this.#scanned.whileWriting(() => this.#engine.open(onFailure, mode));
+    this.#digests.clear();
     try {
       const stored = await this.#readPosition();
       // A restart may not have been stored yet when the engine is reopened.
@@ -110,12 +114,12 @@ export class InlineEngine implements StorageEngine {
 
   async close(): Promise<void> {
     await this.#lastWrite;
-    await this.#engine.close();
+    await this.#scanned.whileWriting(() => this.#engine.close());
   }
 
   get(key: Buffer, isUrgent?: boolean): MaybePromise<Buffer | undefined> {
     const parent = parentKeyOf(key);
-    if (parent === undefined) return this.#engine.get(key, isUrgent);
+    if (parent === undefined) return this.#scanned.get(key, isUrgent);
     if (this.#position !== undefined && !this.#spilledHints.has(mapKey(parent)))
       return this.#getElement(parent, key, isUrgent);
     return andThen(
@@ -130,7 +134,7 @@ export class InlineEngine implements StorageEngine {
     const withInlineRow = (
       otherwise: (isMarked: boolean) => MaybePromise<Buffer | undefined>,
     ): MaybePromise<Buffer | undefined> =>
-      andThen(engine.get(inlineKey(parent), isUrgent), (row) => {
+      andThen(this.#scanned.get(inlineKey(parent), isUrgent), (row) => {
         if (row === undefined || isSpillMarker(row)) return otherwise(row !== undefined);
         this.#spilledHints.delete(mapKey(parent));
         return findInline(row, parent, key);
@@ -150,8 +154,8 @@ export class InlineEngine implements StorageEngine {
 
   cursor(range: KeyRange): Cursor {
     const isListed = range.precedesRemoval === true && this.#position?.equals(records.to) === true;
-    const listings = isListed ? this.#listings : undefined;
-    return openCursor(this.#engine, range, this.#unmarkedRowHandler(), listings);
+    const digests = isListed ? this.#digests : undefined;
+    return openCursor(this.#scanned, range, this.#unmarkedRowHandler(), digests);
   }
 
   snapshot(): Snapshot {
@@ -201,7 +205,7 @@ export class InlineEngine implements StorageEngine {
       const from = this.#position ?? (this.#hasElements ? records.from : records.to);
       if (from.equals(records.to) || this.#isConversionStuck) return false;
       const restarts = this.#restarts;
-      this.#listings.clear();
+      this.#digests.clear();
       const cursor = this.#engine.cursor({ from, to: records.to });
       try {
         const { changes, next = records.to } = await planConversionStep(cursor, this.#limits);
@@ -238,7 +242,7 @@ export class InlineEngine implements StorageEngine {
   }
 
   #exclusively<T>(write: () => Promise<T>): Promise<T> {
-    const result = this.#lastWrite.then(write);
+    const result = this.#lastWrite.then(() => this.#scanned.whileWriting(write));
     this.#lastWrite = result.catch(noop);
     return result;
   }

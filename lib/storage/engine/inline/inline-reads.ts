@@ -1,10 +1,11 @@
 /** Presents the elements of inline rows as separate rows to point reads and cursors. */
 import { assert } from '../../../base/assert.ts';
-import { emptyBytes, mapKey, readLatin1, sameBytes } from '../../../base/bytes.ts';
+import { emptyBytes, readLatin1, sameBytes } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
 import { andThen, isPromise, type MaybePromise, noop } from '../../../base/maybe-promise.ts';
 import { keyFamilies, prefixUpperBound } from '../keys.ts';
 import type { Cursor, KeyRange, StorageEntry } from '../storage.ts';
+import type { ElementDigests, Listing } from './element-digests.ts';
 import {
   damagedSuffix,
   decodeInlineRow,
@@ -14,7 +15,6 @@ import {
   isSpillMarker,
   parentKeyOf,
 } from './inline-row.ts';
-import type { Listing, RemovalListings } from './removal-listings.ts';
 
 /** The rows as they are stored. */
 export interface StoredRows {
@@ -33,21 +33,22 @@ export function findInline(row: Buffer, parent: Buffer, key: Buffer): Buffer | u
 
 /**
  * `onUnmarked` is called for each separate element row that does not follow a spill marker. If the range
- * covers exactly the elements of one key, the result goes into `listings`.
+ * covers exactly the elements of one key, the result goes into `digests`.
  */
 export function openCursor(
   rows: StoredRows,
   range: KeyRange,
   onUnmarked: (parent: Buffer) => void,
-  listings?: RemovalListings,
+  digests?: ElementDigests,
 ): Cursor {
-  const { from, to } = range;
+  const { from, to, skipsElements = false } = range;
+  const storedRange = { from, to, skipsElements };
   const hasRecords = (from[0] ?? 0) <= keyFamilies.data && to.compare(firstRecordKey) > 0;
   if (!hasRecords) return rows.cursor(range);
   assert(range.reverse !== true, 'records can only be read in ascending order');
   const parent = parentKeyOf(from);
   if (parent === undefined)
-    return new ExpandingCursor(rows.cursor({ from, to }), range, undefined, onUnmarked);
+    return new ExpandingCursor(rows.cursor(storedRange), range, undefined, onUnmarked);
   const row = readCapturingErrors(rows, inlineKey(parent));
   // An iterator costs ten times as much as the read that has already found all the elements.
   const isComplete =
@@ -55,11 +56,11 @@ export function openCursor(
     row !== undefined &&
     !isSpillMarker(row) &&
     to.compare(prefixUpperBound(parent)) <= 0;
-  const stored = isComplete ? emptyCursor : rows.cursor({ from, to });
+  const stored = isComplete ? emptyCursor : rows.cursor(storedRange);
   const cursor = new ExpandingCursor(stored, range, { parent, row }, onUnmarked);
   const isListed =
-    listings !== undefined && isInlineKey(from, parent) && to.equals(prefixUpperBound(parent));
-  return isListed ? withListing(cursor, parent, listings.begin(mapKey(parent))) : cursor;
+    digests !== undefined && isInlineKey(from, parent) && to.equals(prefixUpperBound(parent));
+  return isListed ? withListing(cursor, parent, digests.begin(parent)) : cursor;
 }
 
 function withListing(
@@ -177,6 +178,7 @@ class ExpandingCursor implements Cursor {
   #expand(parent: Buffer, row: Buffer): void {
     const { from, to } = this.#range;
     if (isSpillMarker(row)) this.#spilled = parent;
+    if (this.#range.skipsElements === true) return;
     const elements = expandInlineRow(parent, row).reverse();
     const isInRange = (entry: StorageEntry | undefined): boolean =>
       entry !== undefined && entry.key.compare(from) >= 0 && entry.key.compare(to) < 0;

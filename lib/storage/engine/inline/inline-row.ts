@@ -21,7 +21,7 @@ export type InlineElements = Map<string, Buffer>;
 
 /** The suffix of the corrupt element that stands for the unparsable end of a row. */
 export const damagedSuffix = '\x01\xffdamaged';
-const inlineSuffix = '\0';
+export const inlineSuffix = '\0';
 /** A shorter row has no room for an element, so a damaged marker is still a marker. */
 const minInlineRowBytes = 4;
 

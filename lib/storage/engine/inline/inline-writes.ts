@@ -5,6 +5,7 @@ import { andThen, isPromise, type MaybePromise } from '../../../base/maybe-promi
 import { elementRange } from '../element-keys.ts';
 import { keyFamilies } from '../keys.ts';
 import type { RowChange } from '../storage.ts';
+import type { ElementDigests, Listing } from './element-digests.ts';
 import type { StoredRows } from './inline-reads.ts';
 import {
   childKey,
@@ -17,11 +18,10 @@ import {
   isSpillMarker,
   parentKeyOf,
 } from './inline-row.ts';
-import type { Listing, RemovalListings } from './removal-listings.ts';
 
 export interface InlineWriteDeps {
   readonly rows: StoredRows;
-  readonly listings: RemovalListings;
+  readonly digests: ElementDigests;
   readonly maxInlineBytes: number;
   /** True if the key has no elements unless it has an inline row or a spill marker. */
   isConverted(parent: Buffer): boolean;
@@ -30,14 +30,15 @@ export interface InlineWriteDeps {
 
 /** A batch's changes to one key. */
 interface KeyChanges {
-  readonly id: string;
   readonly parent: Buffer;
   readonly elements: RowChange[];
   /** True if the batch deletes the metadata record. */
   isPurged: boolean;
-  /** True if the key is known to have no elements after the batch. */
-  isEmptied: boolean;
+  /** The key's elements after the batch, if they are known. */
+  after: Listing | undefined;
 }
+
+const noElements: Listing = { suffixes: [], isSpilled: false };
 
 /** The reads for this many keys are in flight together, and take a few milliseconds. */
 const keysPerSlice = 128;
@@ -57,12 +58,12 @@ export async function writeTranslated(
   }
   try {
     await write(stored);
-  } finally {
-    for (const { id } of keys) deps.listings.take(id);
+  } catch (error) {
+    deps.digests.clear();
+    throw error;
   }
-  // The purge follows in a later batch.
-  for (const { id, isEmptied, isPurged } of keys)
-    if (isEmptied && !isPurged) deps.listings.begin(id)({ suffixes: [], isSpilled: false });
+  for (const { parent, isPurged, after } of keys)
+    deps.digests.set(parent, isPurged ? undefined : after);
 }
 
 /** Appends the changes that do not concern elements to `others`. */
@@ -72,7 +73,7 @@ function groupByKey(changes: readonly RowChange[], others: RowChange[]): readonl
   const changesTo = (parent: Buffer): KeyChanges => {
     if (last !== undefined && sameBytes(last.parent, parent)) return last;
     const id = mapKey(parent);
-    last = keys.get(id) ?? { id, parent, elements: [], isPurged: false, isEmptied: false };
+    last = keys.get(id) ?? { parent, elements: [], isPurged: false, after: undefined };
     keys.set(id, last);
     return last;
   };
@@ -95,12 +96,12 @@ function translate(
 ): MaybePromise<void> {
   const { parent, elements: changes } = key;
   const isConverted = deps.isConverted(parent);
-  const listing = deps.listings.take(key.id);
-  if (isConverted && listing !== undefined && deletesAll(key, listing)) {
-    if (listing.isSpilled) for (const change of changes) stored.push(change);
-    if (listing.isSpilled || listing.suffixes.length > 0)
+  const form = isConverted ? formIfAllDeleted(deps.digests, key) : undefined;
+  if (form !== undefined) {
+    if (form === 'spilled') for (const change of changes) stored.push(change);
+    if (form === 'spilled' || changes.length > 0)
       stored.push({ key: inlineKey(parent), row: undefined });
-    key.isEmptied = true;
+    key.after = noElements;
     return undefined;
   }
   return andThen(readOrUnreadable(deps.rows, inlineKey(parent)), (row) => {
@@ -119,32 +120,41 @@ function translate(
       if (change.row === undefined) elements.delete(suffix);
       else elements.set(suffix, change.row);
     }
-    if (elements.size > 0) storeElements(parent, elements, deps.maxInlineBytes, stored);
-    else if (row !== undefined) stored.push({ key: inlineKey(parent), row: undefined });
+    const isSpilled =
+      elements.size > 0 && storeElements(parent, elements, deps.maxInlineBytes, stored);
+    if (elements.size === 0 && row !== undefined)
+      stored.push({ key: inlineKey(parent), row: undefined });
+    key.after = { suffixes: [...elements.keys()], isSpilled };
     return undefined;
   });
 }
 
-function deletesAll({ parent, elements }: KeyChanges, { suffixes }: Listing): boolean {
-  if (elements.length < suffixes.length || elements.some(({ row }) => row !== undefined))
-    return false;
-  const deleted = new Set(elements.map(({ key }) => readLatin1(key, parent.length, key.length)));
-  return suffixes.every((suffix) => deleted.has(suffix));
+function formIfAllDeleted(
+  digests: ElementDigests,
+  { parent, elements }: KeyChanges,
+): 'inline' | 'spilled' | undefined {
+  if (elements.some(({ row }) => row !== undefined)) return undefined;
+  const suffixes = elements.map(({ key }) => readLatin1(key, parent.length, key.length));
+  return digests.match(parent, suffixes);
 }
 
-/** Appends the changes that store the elements inline, or separately if they are too large. */
+/**
+ * Appends the changes that store the elements inline. If they are too large, it stores them separately
+ * and returns true.
+ */
 export function storeElements(
   parent: Buffer,
   elements: InlineElements,
   maxInlineBytes: number,
   stored: RowChange[],
-): void {
+): boolean {
   if (inlineBytes(elements) <= maxInlineBytes) {
     stored.push({ key: inlineKey(parent), row: encodeInlineRow(elements) });
-    return;
+    return false;
   }
   stored.push(spillMarker(parent));
   for (const [suffix, row] of elements) stored.push({ key: childKey(parent, suffix), row });
+  return true;
 }
 
 function spillMarker(parent: Buffer): RowChange {

@@ -76,7 +76,7 @@ export class OpenLevel {
 
   #currentBurst(): ReadBurst {
     if (this.#burst !== undefined && !this.#isClosed) return this.#burst;
-    this.#burst = { runs: this.runs, verified: new Map() };
+    this.#burst = { runs: this.runs, verified: new Set() };
     void Promise.resolve().then(() => {
       this.#burst = undefined;
     });

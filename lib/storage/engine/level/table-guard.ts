@@ -43,8 +43,8 @@ const maxIndexBytes = 8 * 1024 * 1024;
 /** Shared by the point reads of one tick, which often need the same blocks. */
 export interface ReadBurst {
   readonly runs: readonly SortedRun[];
-  /** By table number, the position of the block that was verified last. */
-  readonly verified: Map<number, number>;
+  /** The blocks that have been verified, by `blockId`. */
+  readonly verified: Set<number>;
 }
 
 /** A compaction has replaced the table, so LevelDB no longer reads it. */
@@ -91,9 +91,9 @@ export class TableGuard {
         // The versions of one key can span several blocks.
         for (let next = index?.seek(key) ?? 0; index && next < index.blocks; next += 1) {
           const block = index.block(next);
-          if (verified.get(table.number) !== next && index.mayHold(block, hash)) {
+          if (!verified.has(blockId(table, next)) && index.mayHold(block, hash)) {
             yield* this.checkBlocks(table, [block], { isUrgent });
-            verified.set(table.number, next);
+            verified.add(blockId(table, next));
           }
           if (!sameBytes(block.limit, key)) break;
         }
@@ -189,6 +189,10 @@ export class TableGuard {
 /** Returns the position of the first table that has keys from `key` on, or the length of the run. */
 export function firstTableFrom(run: SortedRun, key: Buffer): number {
   return findFirst(run.length, (at) => compareUserKey((run[at] as LiveTable).largest, key) >= 0);
+}
+
+function blockId(table: LiveTable, position: number): number {
+  return table.number * 2 ** 20 + position;
 }
 
 function ignoreDeleted(table: LiveTable, error: unknown): undefined {

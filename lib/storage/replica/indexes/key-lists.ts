@@ -9,7 +9,7 @@
  */
 import { ByteReader, CodecError } from '../../../base/byte-reader.ts';
 import { ByteWriter } from '../../../base/byte-writer.ts';
-import { allocPooled, emptyBytes } from '../../../base/bytes.ts';
+import { allocPooled, copyUnlessLarge, emptyBytes } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
 import { isPromise, noop } from '../../../base/maybe-promise.ts';
 import type { StoreChange } from '../../engine/batch-row.ts';
@@ -21,7 +21,7 @@ import type { Store } from '../../engine/store.ts';
 import { liveKeysCounter } from '../../records/counters.ts';
 import { parseRecordKey, type RecordKey } from '../../records/record-key.ts';
 import { readRowPages } from '../rows/row-pages.ts';
-import type { RowStore } from '../rows/row-store.ts';
+import { nonEmpty, type RowStore } from '../rows/row-store.ts';
 import { bodyOf } from './index-rows.ts';
 import { deletion } from './page-files.ts';
 
@@ -168,6 +168,8 @@ export class KeyLists {
       return emptyBytes;
     };
     try {
+      const cached = this.#rows.peek(parseRecordKey(key));
+      if (cached !== undefined) return nonEmpty(copyUnlessLarge(cached));
       const row = this.#store.get(key);
       return isPromise(row) ? row.then((found) => found, asCorrupt) : row;
     } catch (error) {
