@@ -77,7 +77,7 @@ describe('KeyBloomFilter', () => {
       randomKeys(10, random),
     ];
     const filter = filterOf(gone);
-    expect([filter.needsRebuild(1_300_000), filter.needsRebuild(100_000)]).to.deep.equal([
+    expect([filter.needsRebuild(1_300_000), filter.needsRebuild(50_000)]).to.deep.equal([
       false,
       true,
     ]);

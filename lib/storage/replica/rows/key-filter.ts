@@ -24,6 +24,8 @@ const keysPerBlock = 42;
 const bitsPerKey = 6;
 /** Number of obsolete entries that never justifies a rebuild. They take 1.5 MB. */
 const toleratedStaleKeys = 2 ** 20;
+/** A rebuild reads every record, which takes almost as much CPU time as writing them did. */
+const maxEntriesPerRecord = 4;
 
 class Layer {
   readonly maxKeys: number;
@@ -128,7 +130,7 @@ export class KeyBloomFilter {
   needsRebuild(records: number): boolean {
     if (this.#filters === undefined) return false;
     const { keys, collections } = this.#filters;
-    return keys.keys + collections.keys > toleratedStaleKeys + records * 2;
+    return keys.keys + collections.keys > toleratedStaleKeys + records * maxEntriesPerRecord;
   }
 
   get isRecounting(): boolean {
