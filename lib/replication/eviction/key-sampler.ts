@@ -34,9 +34,9 @@ import { type KeyScanner, scanPositionEnd } from '../../storage/replica/scanner.
 import { type Candidate, CandidateSet } from './candidates.ts';
 
 const sampleKeys = 512;
-const pageKeys = 128;
+const pageKeys = 512;
 /** A sample is used as it is after this many pages. */
-const maxSamplePages = 64;
+const maxSamplePages = 16;
 /** Below this share of keys with a TTL, they are found through the cleanup index. */
 const sparseShare = 0.1;
 

@@ -416,9 +416,10 @@ export class DeadElementCleaner {
   async prepareDeletion(meta: RecordKey): Promise<number> {
     const { rows, elements } = this.#replica;
     const load = (found: readonly StorageEntry[]): void => {
-      const row = rows.peekForUpdate(meta);
+      const row = rows.find(meta);
       if (row !== undefined && row.length > 0) elements.collections.loadFrom(meta, row, found);
     };
+    if (rows.find(meta) === undefined) await rows.read(meta, noop, 'read-ignoring-corrupt');
     const cached = rows.peekElements(meta);
     if (cached !== undefined) {
       load(cached);
