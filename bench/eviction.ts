@@ -37,7 +37,10 @@ const value = Buffer.alloc(1000, 'x');
 const batchSize = 100;
 const zipfKeys = 50_000;
 const zipfLimitBytes = 5 * 2 ** 20;
-/** Each turn of a CPU measurement writes about this many rows, in at most this many round trips. */
+/**
+ * The measured turns together replace the whole cache, so that they include its compactions.
+ * Each writes at least this many rows, but in at most this many round trips.
+ */
 const rowsPerTurn = 30_000;
 const maxRoundTrips = 1000;
 const warmUpTurns = 2;
@@ -147,6 +150,7 @@ class CacheWriter {
   readonly #cache: CollectionCache;
   readonly #contents: readonly string[];
   #written = 0;
+  #capacity = 0;
 
   constructor({ nodes }: RingProcess, cache: CollectionCache) {
     this.#nodes = nodes;
@@ -158,6 +162,7 @@ class CacheWriter {
 
   async fill(): Promise<void> {
     while ((await this.#size()) < this.#cache.megabytes * 2 ** 20) await this.#write(batchSize);
+    this.#capacity = this.#written;
   }
 
   /** Stores as many collections again, which replaces the contents of a full cache. */
@@ -174,7 +179,8 @@ class CacheWriter {
   async turn(): Promise<number> {
     const { elements, pipeline } = this.#cache;
     const pids = this.#nodes.map(({ pid }) => pid);
-    const trips = Math.min(Math.ceil(rowsPerTurn / elements / pipeline), maxRoundTrips);
+    const writes = Math.max(rowsPerTurn / elements, this.#capacity / measuredTurns);
+    const trips = Math.min(Math.ceil(writes / pipeline), maxRoundTrips);
     const before = cpuMicros(pids);
     for (let trip = 0; trip < trips; trip += 1) await this.#write(pipeline);
     await waitUntilIdle(pids);
