@@ -34,9 +34,9 @@ import { type KeyScanner, scanPositionEnd } from '../../storage/replica/scanner.
 import { type Candidate, CandidateSet } from './candidates.ts';
 
 const sampleKeys = 512;
-const pageKeys = 512;
+const pageKeys = 128;
 /** A sample is used as it is after this many pages. */
-const maxSamplePages = 16;
+const maxSamplePages = 64;
 /** Below this share of keys with a TTL, they are found through the cleanup index. */
 const sparseShare = 0.1;
 
@@ -144,7 +144,9 @@ export class KeySampler {
     // Owners that start at different keys do not evict the same ones.
     const from =
       this.#next.get(db) ?? system.random.below(scanPositionEnd / scanCursorStep) * scanCursorStep;
-    const { next = scanPositionEnd, found } = await scanner.select(db, from, pageKeys, (key, row) =>
+    // Long pages cost less per key, but a sample must mix the databases.
+    const count = counts[db] === sum(counts) ? sampleKeys : pageKeys;
+    const { next = scanPositionEnd, found } = await scanner.select(db, from, count, (key, row) =>
       this.#toCandidate(parseRecordKey(key), row),
     );
     this.#next.set(db, next % scanPositionEnd);
