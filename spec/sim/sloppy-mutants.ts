@@ -116,8 +116,13 @@ export const sloppyMutants = [
     edits: [
       {
         file: 'lib/replication/transactions/key-elements.ts',
-        find: 'isExpired && this.#changes.isSloppy',
+        find: 'this.#isExpired() && this.#changes.isSloppy',
         replace: 'false',
+      },
+      {
+        file: 'lib/replication/transactions/key-elements.ts',
+        find: 'this.#isExpired() && !this.#changes.isSloppy',
+        replace: 'this.#isExpired()',
       },
     ],
   },

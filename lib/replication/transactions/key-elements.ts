@@ -534,7 +534,8 @@ export class KeyElements {
    * the snapshot, their markers would apply to it (rule: kept elements).
    */
   #wasEmptiedSince(snapshotId: Dot): boolean {
-    const { vv, siblings } = this.#meta.record;
+    const { siblings } = this.#meta.record;
+    const vv = this.#supersededByNewGeneration();
     const endedAt = Math.max(0, ...siblings.map(({ dot }) => dot.timestamp));
     return this.#collection().seen.some(
       (dot) =>
@@ -822,17 +823,20 @@ export class KeyElements {
   #startGeneration(expireAtMs = 0, fills: readonly Dot[] = []): void {
     this.#isNew = true;
     const type = elementKinds[this.kind];
-    const isExpired = this.#isExpired();
-    const isUnconfirmed = isExpired && this.#changes.isSloppy;
+    const isUnconfirmed = this.#isExpired() && this.#changes.isSloppy;
     if (isUnconfirmed && this.#changes.ringOwners()?.areUpgraded() !== true)
       throw new RedisError(unconfirmedExpiryMessage);
-    const vv = isExpired && !isUnconfirmed ? this.#coverExpired() : this.#meta.vv;
+    const vv = this.#supersededByNewGeneration();
     const dot = this.#meta.issue(vv);
     const bytes = isUnconfirmed
       ? encodeMetaAfterExpiry(type, this.#meta.record)
       : encodeCollectionMeta(type, fills);
     const sibling = { ...plainSibling(dot, bytes), kind: siblingKind.collection, expireAtMs };
     this.#changes.change(this.#meta, putCoveringAll({ vv }, sibling));
+  }
+
+  #supersededByNewGeneration(): VersionVector {
+    return this.#isExpired() && !this.#changes.isSloppy ? this.#coverExpired() : this.#meta.vv;
   }
 
   /** Returns a version vector that supersedes the expired elements, including any still in hints. */

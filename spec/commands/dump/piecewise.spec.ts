@@ -137,3 +137,24 @@ describe('DYN.DUMP and DYN.RESTORE', () => {
     expect(await ring.run(0, 'GET', 'k')).to.equal('kept');
   });
 });
+
+describe('DYN.RESTORE in a ring', () => {
+  it('replaces a key that was changed and has expired since the first piece', async () => {
+    const ring = await new SimRing(1, { nodes: 3 }).bootstrap();
+    const piece = (member: string) => encodeDump({ type: 'set', members: [member] });
+    await ring.run(0, 'SADD', 'k', 'a', 'b');
+    const cursor = await ring.run(0, 'DYN.RESTORE', 'k', '0', piece('a'));
+    await ring.run(0, 'SREM', 'k', 'a');
+    await ring.run(0, 'SADD', 'k', 'c');
+    await ring.run(0, 'PEXPIRE', 'k', 20);
+    await ring.time.advance(30);
+    expect(await ring.run(0, 'DYN.RESTORE', 'k', `${cursor}`, piece('d'), 'END', 0)).to.equal(
+      '+OK',
+    );
+    await ring.time.advance(1000);
+    for (const node of ring.present) ring.crash(node, 'process');
+    await ring.startAll();
+    await ring.time.advance(1500);
+    expect(await ring.run(1, 'SMEMBERS', 'k')).to.have.members(['a', 'd']);
+  });
+});
