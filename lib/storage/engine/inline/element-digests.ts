@@ -55,7 +55,7 @@ export class ElementDigests {
     };
   }
 
-  /** If the key is known to have exactly these elements, returns how they are stored. */
+  /** Returns the key's stored form if its digest matches exactly these elements, else undefined. */
   match(parent: Buffer, suffixes: readonly string[]): 'inline' | 'spilled' | undefined {
     const key = this.#hashOf(parent);
     const digest = this.#digestOf(key, { suffixes, isSpilled: false });

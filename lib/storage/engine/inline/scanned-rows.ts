@@ -8,7 +8,7 @@ import type { Cursor, KeyRange, StorageEntry } from '../storage.ts';
 import type { StoredRows } from './inline-reads.ts';
 
 const maxBytes = 2 * 1024 * 1024;
-/** The limit for a key together with its row. */
+/** A row is not kept if it and its key together exceed this size. */
 const maxEntryBytes = 4096;
 /** Approximate memory per row, apart from its contents. */
 const overheadBytes = 200;
@@ -43,7 +43,7 @@ export class ScannedRows implements StoredRows {
     };
   }
 
-  /** Anything that may change the stored rows must run within this, one call at a time. */
+  /** Runs `write` with the cache emptied and disabled. Use it for every write, one at a time. */
   async whileWriting<T>(write: () => Promise<T>): Promise<T> {
     this.#period = undefined;
     this.#clear();

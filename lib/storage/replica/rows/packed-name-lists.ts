@@ -11,7 +11,7 @@ import { allocPooled, mapKey, writeLatin1 } from '../../../base/bytes.ts';
 import type { RecordKey } from '../../records/record-key.ts';
 import type { RecordCache } from './record-cache.ts';
 
-/** The limit for a key and its names. It keeps the entry within a slab of the smallest cache. */
+/** Maximum total length of a key and its names, so that the entry fits in the smallest slab. */
 const maxPackedChars = 8192;
 
 type ListKey = Pick<RecordKey, 'id' | 'hash32'>;
