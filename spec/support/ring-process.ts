@@ -48,6 +48,9 @@ export interface RingStatus {
   readonly members: readonly MemberStatus[];
 }
 
+/** Directives that keep a busy test machine from making a node seem to have failed. */
+export const patient = ['--peer-silence-ms', '10000', '--request-timeout-ms', '20000'];
+
 /** Timeout for creating a ring or restarting a node. */
 const startTimeoutMs = 60_000;
 const pollMs = 25;

@@ -1,10 +1,10 @@
 /** Tests key-level commands on collections through every node of a ring. */
 import { expect } from 'chai';
 import type { Redis } from 'ioredis';
-import { useRing } from '../support/ring-process.ts';
+import { patient, useRing } from '../support/ring-process.ts';
 
 describe('key-level commands in a ring', () => {
-  const ring = useRing({ nodes: 3, directives: ['--request-timeout-ms', '10000'] });
+  const ring = useRing({ nodes: 3, directives: patient });
   const clientAt = (at: number): Redis => ring().node(at % 3).client;
   const nodes = [0, 1, 2];
 

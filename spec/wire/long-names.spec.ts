@@ -3,13 +3,13 @@
  * bytes.
  */
 import { expect } from 'chai';
-import { useRing } from '../support/ring-process.ts';
+import { patient, useRing } from '../support/ring-process.ts';
 
 const long = (end: number | string): string => `${'x'.repeat(17_000)}${end}`;
 const endsOf = (names: readonly string[]): string[] => names.map((name) => name.slice(17_000));
 
 describe('very long keys and members in a ring', () => {
-  const ring = useRing({ nodes: 3 });
+  const ring = useRing({ nodes: 3, directives: patient });
 
   it('remain distinct in SUNION and ZUNIONSTORE', async () => {
     const { client } = ring().node(0);

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { expect } from 'chai';
 import { encodeRequest, RawClient } from '../support/raw-client.ts';
-import { useRing } from '../support/ring-process.ts';
+import { patient, useRing } from '../support/ring-process.ts';
 
 type Request = readonly (string | number)[];
 
@@ -10,7 +10,7 @@ const texts = Array.from({ length: 900 }, (_, at) => `${at}`.padEnd(20_000, '.')
 const end = '$7\r\nthe end\r\n';
 
 describe('a reply that is too long to build in memory', () => {
-  const ring = useRing({ nodes: 2 });
+  const ring = useRing({ nodes: 2, directives: patient });
 
   /** Returns a digest of the replies, without the first `skipped` lines. */
   async function digestOf(
@@ -42,7 +42,7 @@ describe('a reply that is too long to build in memory', () => {
     it(`equals the reply of ${read[0]} in a transaction, on the coordinator and elsewhere`, async () => {
       const fill = ring().node(0).client.pipeline().del('k');
       for (const [at, text] of texts.entries()) fill.call(...(add(text, at) as [string]));
-      await fill.exec();
+      for (const [error] of (await fill.exec()) ?? []) expect(error).to.equal(null);
       for (const [node, protocol] of [
         [0, 2],
         [1, 3],

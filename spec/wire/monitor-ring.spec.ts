@@ -1,13 +1,13 @@
 /** Tests MONITOR in a ring of real processes, where commands are forwarded between nodes. */
 import { expect } from 'chai';
 import { RawClient } from '../support/raw-client.ts';
-import { useRing } from '../support/ring-process.ts';
+import { patient, useRing } from '../support/ring-process.ts';
 
 /** Enough keys for every node to coordinate some of them. */
 const keys = Array.from({ length: 12 }, (_, at) => `k${at}`);
 
 describe('MONITOR in a ring', () => {
-  const ring = useRing({ nodes: 3, directives: ['--request-timeout-ms', '10000'] });
+  const ring = useRing({ nodes: 3, directives: patient });
 
   /**
    * Sends `ECHO end` as a sentinel and returns the client commands that the monitor reported before

@@ -10,7 +10,7 @@ import {
   previousRelease,
   protocol1Release,
 } from '../support/released-build.ts';
-import { type RingNode, RingProcess, until } from '../support/ring-process.ts';
+import { patient, type RingNode, RingProcess, until } from '../support/ring-process.ts';
 import { type SendCommands, UpgradeLoad } from '../support/upgrade-load.ts';
 
 /** For each type, a write that adds item number `n`, and a read that counts the items. */
@@ -32,8 +32,6 @@ function run({ client }: RingNode, line: string): Promise<unknown> {
   return client.call(command, args);
 }
 
-/** A busy test machine must not make a node seem to have failed. */
-const patient = ['--peer-silence-ms', '10000', '--request-timeout-ms', '20000'];
 const stepsPerPhase = 200;
 
 function sendTo(client: Redis): SendCommands {

@@ -1,12 +1,10 @@
 /** Tests that re-executing or batching scripts internally is invisible to clients. */
 import { expect } from 'chai';
-import { useRing } from '../support/ring-process.ts';
-
-const directives = ['--request-timeout-ms', '20000'];
+import { patient, useRing } from '../support/ring-process.ts';
 
 for (const nodes of [1, 3]) {
   describe(`a script that sums uncached, undeclared keys (${nodes} nodes)`, () => {
-    const ring = useRing({ nodes, directives });
+    const ring = useRing({ nodes, directives: patient });
     const kinds = {
       strings: { write: "'set', key, i", read: "'get', key" },
       fields: { write: "'hset', key, 'f', i", read: "'hget', key, 'f'" },
@@ -47,7 +45,7 @@ for (const nodes of [1, 3]) {
 }
 
 describe('a pipelined script in a ring', () => {
-  const ring = useRing({ nodes: 4, directives });
+  const ring = useRing({ nodes: 4, directives: patient });
   const count = "return redis.call('incr', KEYS[1])";
   const failures = {
     'an error': "for i = 1, 100 do redis.call('get', i) end error('an error')",

@@ -1,12 +1,12 @@
 /** Tests a stream with producers and consumers on every node of a ring of real processes. */
 import { expect } from 'chai';
 import { Redis } from 'ioredis';
-import { useRing } from '../support/ring-process.ts';
+import { patient, useRing } from '../support/ring-process.ts';
 
 const entriesCount = 90;
 
 describe('a stream in a ring', () => {
-  const ring = useRing({ nodes: 3, directives: ['--request-timeout-ms', '10000'] });
+  const ring = useRing({ nodes: 3, directives: patient });
 
   it('delivers each entry to exactly one consumer of a group that spans all nodes', async () => {
     const clients = [0, 1, 2].map((at) => ring().node(at).client);

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { expect } from 'chai';
 import { Redis } from 'ioredis';
 import { RateLimiterRedis } from 'rate-limiter-flexible';
-import { useRing } from '../support/ring-process.ts';
+import { patient, useRing } from '../support/ring-process.ts';
 import { useServer } from '../support/server-process.ts';
 
 const accounts = ['a', 'b', 'c', 'd'];
@@ -20,7 +20,7 @@ async function transfer(client: Redis, at: number): Promise<void> {
 }
 
 describe('transactions and scripts in a ring', () => {
-  const ring = useRing({ nodes: 3, directives: ['--request-timeout-ms', '10000'] });
+  const ring = useRing({ nodes: 3, directives: patient });
   const clientAt = (at: number): Redis => ring().node(at % 3).client;
 
   it('keep the total balance constant for readers on every node during transfers', async () => {

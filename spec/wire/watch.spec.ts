@@ -5,7 +5,7 @@ import { Redis, ReplyError } from 'ioredis';
 import { commandTable } from '../../lib/commands/dispatch/table.ts';
 import { splitInline } from '../../lib/redis/resp/inline.ts';
 import { useComparedServer } from '../support/compare-with-redis.ts';
-import { useRing } from '../support/ring-process.ts';
+import { patient, useRing } from '../support/ring-process.ts';
 import { describeIfInstalled, useRedis, useReference } from '../support/server-process.ts';
 
 const future = 4_000_000_000;
@@ -151,7 +151,7 @@ async function findAborting(
 describeIfInstalled('redis-server', 'WATCH compared with redis-server', () => {
   const redis = useRedis();
   const server = useComparedServer();
-  const ring = useRing({ nodes: 3, directives: ['--request-timeout-ms', '10000'] });
+  const ring = useRing({ nodes: 3, directives: patient });
   const targets = { 'one node': () => [server()], 'a ring': () => ring().nodes };
 
   it('has a case for every write command', () => {
