@@ -98,6 +98,8 @@ export class DeadElementCleaner {
   #lastPass: Promise<unknown> = Promise.resolve();
   /** Number of element rows removed since startup. */
   removed = 0;
+  /** Called when `removeAll` has removed the last rows of a deleted or replaced collection. */
+  onCleared: (meta: RecordKey) => MaybePromise<void> = noop;
   #lastOrphanSweepMs = 0;
 
   constructor(replica: Replica, store: Store, system: System, isSingleNode: () => boolean) {
@@ -208,7 +210,10 @@ export class DeadElementCleaner {
     this.#isWorkingOnBacklog = this.#hasNewlyDeleted;
     this.#hasNewlyDeleted = false;
     await this.#inGroups(elements.takeCleared(), isStopped, async (meta) => {
-      if ((await this.#removeFirstPages(meta)) === 'others') await report(meta);
+      if (!rows.mayHoldElements(meta)) return;
+      const outcome = await this.#removeFirstPages(meta);
+      if (outcome === 'empty') await this.onCleared(meta);
+      else if (outcome === 'others') await report(meta);
     });
     if (isStopped()) return;
     for (const meta of this.#withSurvivors.splice(0)) await report(meta);

@@ -17,7 +17,7 @@ import type { Store } from '../engine/store.ts';
 import { FlushTimestamps, reclaimedMetaName } from '../records/flush-timestamps.ts';
 import { parseRecordKey, type RecordKey } from '../records/record-key.ts';
 import { computeRecordStatus, isDeadState } from '../records/record-state.ts';
-import { isDeadRow, type StoredRecord } from '../records/stored-record.ts';
+import { isDeadRow, readRecordStatus, type StoredRecord } from '../records/stored-record.ts';
 import { processCleanupEntry } from './cleanup-entry.ts';
 import { CleanupIndexReader, forEachKeyPage } from './cleanup-index-reader.ts';
 import { DeadElementCleaner } from './dead-element-cleaner.ts';
@@ -31,8 +31,8 @@ const periodMs = 100;
 /** Number of records processed before yielding to clients. */
 const stepRecords = 250;
 /**
- * How long a single node keeps a tombstone. The delay keeps the reads needed for purging
- * infrequent.
+ * How long a single node keeps a tombstone, unless `#purgeCleared` applies. The delay keeps the reads
+ * needed for purging infrequent.
  */
 const tombstoneRetentionMs = 3000;
 /** Delay before a skipped cleanup index entry is examined again. */
@@ -80,6 +80,7 @@ export class Sweeper {
     this.#system = system;
     this.#options = options;
     this.deadElements = new DeadElementCleaner(replica, store, system, options.isSingleNode);
+    this.deadElements.onCleared = (meta) => this.#purgeCleared(meta);
     this.fields = new FieldSweeper(replica, store, system);
     this.#due = {
       expires: new CleanupIndexReader(store, 'expires', rescanMs),
@@ -196,6 +197,21 @@ export class Sweeper {
     this.#purgedAtMs = clock.monotonicMs();
     await this.#processDue('expired', expiryTimeMs(clock));
     await this.#processDue('deleted', clock.wallMs() - tombstoneRetentionMs);
+  }
+
+  /**
+   * On a single node, purges the tombstone of a collection while the caches still show that it has no
+   * elements. Proving that later would take a scan.
+   */
+  async #purgeCleared(meta: RecordKey): Promise<void> {
+    if (!this.#options.isSingleNode()) return;
+    const { rows, maintenance } = this.#replica;
+    // The conditions may change while the row is being read.
+    const isPurgeable = (row: Buffer): boolean =>
+      this.#options.isSingleNode() &&
+      readRecordStatus(row).state === 'deleted' &&
+      !rows.mayHoldElements(meta);
+    if (await maintenance.drop(meta, isPurgeable)) this.purgedRecords += 1;
   }
 
   /** Restores records that were wrongly marked as expired while the clock was running ahead. */
