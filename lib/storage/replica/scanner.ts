@@ -12,7 +12,6 @@ import type { SlotSet } from '../../model/ring/slot-set.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import { collectionKeyOf, elementRange, isElementKey } from '../engine/element-keys.ts';
 import {
-  type DataKey,
   databaseOf,
   dataRange,
   parseDataKey,
@@ -105,11 +104,8 @@ export class KeyScanner {
     count: number,
     select: (key: Buffer, row: Buffer) => T | undefined,
   ): Promise<{ next: number | undefined; found: readonly T[] }> {
-    return this.#collect(
-      db,
-      { from, to: scanPositionEnd },
-      count,
-      (key, row) => unlessCorrupt(() => this.#parseKey(db, key, row)) && select(key, row),
+    return this.#collect(db, { from, to: scanPositionEnd }, count, (key, row) =>
+      unlessCorrupt(() => this.#isKeyOf(db, key, row)) ? select(key, row) : undefined,
     );
   }
 
@@ -120,9 +116,10 @@ export class KeyScanner {
    */
   async ringPage(db: number, range: ScanRange, count: number): Promise<ReplicaScanPage> {
     const { next, found } = await this.#collect(db, range, count, (key, row) => {
-      const parsed = this.#parseKey(db, key, row);
-      const rank = parsed && this.#replica.valueReader.rankOf(db, row);
-      return parsed && rank && { position: scanPositionOf(key), key: parsed.key, ...rank };
+      const rank = this.#isKeyOf(db, key, row) && this.#replica.valueReader.rankOf(db, row);
+      return rank
+        ? { position: scanPositionOf(key), key: parseDataKey(key).key, ...rank }
+        : undefined;
     });
     return { next, entries: found };
   }
@@ -189,7 +186,7 @@ export class KeyScanner {
     let from: number | undefined = 0;
     while (from !== undefined) {
       from = await this.#walk({ from, to: scanPositionEnd, slots }, fetchRows, (key, row) => {
-        if (unlessCorrupt(() => this.#parseKey(db, key, row)) === undefined) return false;
+        if (unlessCorrupt(() => this.#isKeyOf(db, key, row)) !== true) return false;
         const state = countedRecordState(row, timestamp, view);
         if (state === 'live' || state === 'expiring') keys += 1;
         if (state === 'expiring') expires += 1;
@@ -281,15 +278,11 @@ export class KeyScanner {
     return undefined;
   }
 
-  /**
-   * Parses the key and verifies the row. Returns undefined for elements and for keys in other
-   * databases.
-   */
-  #parseKey(db: number, key: Buffer, row: Buffer): DataKey | undefined {
-    const parsed = parseDataKey(key);
-    if (parsed.db !== db || parsed.element.length > 0) return undefined;
+  /** False for elements and for keys in other databases. Throws `corrupt` if the row is damaged. */
+  #isKeyOf(db: number, key: Buffer, row: Buffer): boolean {
+    if (isElementKey(key) || databaseOf(key) !== db) return false;
     if (!this.#store.verify(key, row)) throw new StoreError('corrupt');
-    return parsed;
+    return true;
   }
 }
 

@@ -220,6 +220,19 @@ describe('InlineEngine', () => {
     expect(reads()).to.equal(0);
   });
 
+  it('serves the right rows after a scan that passes more than it can keep', async () => {
+    const harness = await new Harness().open();
+    const textOf = (n: number): string => `${n}`.padEnd(n % 7 === 0 ? 5000 : 3000, '.');
+    await harness.write(range(900).map((n) => put(metaOf(n), textOf(n))));
+    await harness.read({ ...allKeys, to: metaOf(2) });
+    const early = await harness.engine.get(metaOf(1));
+    await harness.read(allKeys);
+    const reads = harness.countReads();
+    for (const n of range(900)) expect(await harness.get(metaOf(n))).to.equal(textOf(n));
+    expect(reads()).to.be.within(200, 850);
+    expect(early?.toString()).to.equal(textOf(1));
+  });
+
   it('stores the elements of a small collection in one row, and reads them without an iterator', async () => {
     const harness = await withSmallHash();
     await harness.write([put(metaOf(1)), ...range(3).map((field) => put(fieldOf(1, field)))]);

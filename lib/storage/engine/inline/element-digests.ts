@@ -8,7 +8,6 @@
  */
 import { writeLatin1 } from '../../../base/bytes.ts';
 import { type Hash64, halfSipHash64 } from '../../../base/keyed-hash.ts';
-import type { Random } from '../../../base/runtime/interfaces.ts';
 import { inlineSuffix } from './inline-row.ts';
 
 /** The element rows that the engine holds for a key. */
@@ -31,8 +30,8 @@ export class ElementDigests {
   readonly #pages = new Map<number, Int32Array>();
   #scans = 0;
 
-  constructor(random: Random) {
-    this.#secret = { low: random.u48() | 0, high: random.u48() | 0 };
+  constructor(secret: Hash64) {
+    this.#secret = secret;
   }
 
   /** Call once a batch has changed the key's elements. Omit `listing` if they are not known. */

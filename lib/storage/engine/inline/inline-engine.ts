@@ -70,8 +70,9 @@ export class InlineEngine implements StorageEngine {
     this.#engine = engine;
     this.#system = system;
     this.#limits = limits;
-    this.#digests = new ElementDigests(system.random);
-    this.#scanned = new ScannedRows(engine);
+    const secret = { low: system.random.u48() | 0, high: system.random.u48() | 0 };
+    this.#digests = new ElementDigests(secret);
+    this.#scanned = new ScannedRows(engine, secret.low);
     this.#writeDeps = {
       rows: engine,
       digests: this.#digests,

@@ -224,7 +224,8 @@ export class BufferedStorage implements Storage {
     const { buffer } = this.#requireOpen();
     const window = copyFirstBufferedRows(range, rowListsForRange(range) as RowListRange, buffer);
     if (window !== undefined) {
-      return { ...window, cursor: this.#engine.cursor({ ...range, to: window.to }) };
+      const { rows, to } = window;
+      return { rows, to, cursor: this.#engine.cursor(to === range.to ? range : { ...range, to }) };
     }
     return { rows: [], to: range.to, cursor: this.#cursorAfterFlush(range) };
   }

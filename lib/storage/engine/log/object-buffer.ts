@@ -14,7 +14,7 @@
  * Positions count all bytes ever added, so they increase monotonically.
  */
 import { assert } from '../../../base/assert.ts';
-import { arrayBufferView, copyInto, ownedCopy, view } from '../../../base/bytes.ts';
+import { arrayBufferView, copyInto, pooledCopy, view } from '../../../base/bytes.ts';
 import { OffsetIndex } from '../../../base/offset-index.ts';
 import { consumePrefetched } from '../../../base/prefetch.ts';
 import { hashOfRowKey } from '../keys.ts';
@@ -226,7 +226,7 @@ export class ObjectBuffer {
       if (this.#u32(entry + successorAt) !== 0) continue;
       if (this.#isKeyBefore(entry, from) || !this.#isKeyBefore(entry, to)) continue;
       const { key, row } = this.#changeAt(entry);
-      found.push({ key: ownedCopy(key), row: row && ownedCopy(row) });
+      found.push({ key: pooledCopy(key), row: row && pooledCopy(row) });
     }
     return found.sort((a, b) => a.key.compare(b.key));
   }
@@ -239,7 +239,7 @@ export class ObjectBuffer {
         if (this.#u32(entry + successorAt) !== 0) continue;
         if (this.#isKeyBefore(entry, from) || !this.#isKeyBefore(entry, to)) continue;
         const { key, row } = this.#changeAt(entry);
-        found.push({ key: ownedCopy(key), row: row && ownedCopy(row) });
+        found.push({ key: pooledCopy(key), row: row && pooledCopy(row) });
       }
     });
     const sign = reverse ? -1 : 1;

@@ -67,7 +67,10 @@ export function rowListsForRange({ from, to }: KeyRange): RowListRange | 'long' 
     const last = reachesFamilyEnd ? slotCount - 1 : Math.min(slotOfKey(to), slotCount - 1);
     const startOf = (slot: number): Buffer => slotRange(slot, slotCount).from;
     return {
-      ...{ first: slotOfKey(from), last, windowRows: recordWindowRows, startOf },
+      first: slotOfKey(from),
+      last,
+      windowRows: recordWindowRows,
+      startOf,
       rowListOf: (slot) => slot,
     };
   }
@@ -76,7 +79,10 @@ export function rowListsForRange({ from, to }: KeyRange): RowListRange | 'long' 
     const startOf = (slot: number): Buffer =>
       Buffer.of(family, from[1] as number, slot >>> 8, slot);
     return {
-      ...{ first: slotOfKey(from, 1), last, windowRows: recordWindowRows, startOf },
+      first: slotOfKey(from, 1),
+      last,
+      windowRows: recordWindowRows,
+      startOf,
       rowListOf: (slot) => firstKeyList + slot,
     };
   }
@@ -86,7 +92,9 @@ export function rowListsForRange({ from, to }: KeyRange): RowListRange | 'long' 
   const last = Math.floor(cleanupIndexTime(to) / spanMs);
   if (last - first >= spanLists) return 'long';
   return {
-    ...{ first, last, windowRows: cleanupWindowRows },
+    first,
+    last,
+    windowRows: cleanupWindowRows,
     rowListOf: (span) => listOfSpan(family, span),
     startOf: (span) => numberedKey(family, span * spanMs, emptyBytes),
   };
