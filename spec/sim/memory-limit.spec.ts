@@ -119,6 +119,19 @@ for (const nodes of [1, 3]) {
       expect(scanned).to.be.below(3 * nodes * 100 * 20);
     });
 
+    it(`${nodes === 1 ? 'purges' : 'keeps'} the tombstones of the collections that it has just evicted`, async () => {
+      const ring = await start(nodes, 'allkeys-lru');
+      await write(
+        ring,
+        range(100).map((at) => ['HSET', at, ...fields(20)]),
+      );
+      await ring.time.advance(500);
+      const evicted = 100 - Number(await ring.run(0, 'DBSIZE'));
+      expect(evicted).to.be.above(20);
+      const found = Number((await ring.info(0, 'dynamo')).get('tombstones'));
+      expect(found).to.equal(nodes === 1 ? 0 : evicted);
+    });
+
     it('refuses writes under every policy with a limit of one byte', async () => {
       const ring = await start(nodes, 'noeviction', 0);
       for (const policy of ['noeviction', 'allkeys-lru', 'allkeys-random', 'volatile-ttl']) {
@@ -135,6 +148,37 @@ for (const nodes of [1, 3]) {
 }
 
 describe('maxmemory with more keys than the sampler remembers', () => {
+  it('keeps the newest keys although its sweeps take fewer samples', async () => {
+    const [capacity, burst] = [4000, 400];
+    const ring = await start(1, 'allkeys-lru', 0);
+    let written = 10_000;
+    const add = async (count: number) => {
+      for (const _ of range(count / 100)) {
+        await write(
+          ring,
+          range(100).map(() => ['SET', written++, 'v']),
+        );
+        await ring.time.advance(100);
+      }
+    };
+    await add(capacity);
+    const maxmemory = await info(ring, 'used_memory_dataset');
+    const replaceAll = async () => {
+      for (const _ of range(capacity / burst)) {
+        await ring.run(0, 'CONFIG', 'SET', 'maxmemory', 0);
+        await add(burst);
+        await ring.run(0, 'CONFIG', 'SET', 'maxmemory', maxmemory);
+        await ring.time.advance(6000);
+      }
+    };
+    await replaceAll();
+    const scanned = await countScannedRows(replaceAll);
+    // This includes tombstones and their index. With five samples, each eviction reads over nine rows.
+    expect(scanned).to.be.below(8 * capacity);
+    const newest = range(0.7 * capacity).map((at) => written - 1 - at);
+    expect(await ring.run(0, 'EXISTS', ...newest)).to.equal(newest.length);
+  });
+
   it('evicts the oldest keys of all databases', async () => {
     const ring = await start(1, 'allkeys-lru', 600_000);
     const hashes = (from: number) => range(700).map((at) => ['HSET', from + at, ...fields(4)]);

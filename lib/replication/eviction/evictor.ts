@@ -25,6 +25,11 @@ import { VictimSelector } from './victim-selector.ts';
 const targetShare = 0.99;
 /** A frequency takes long to rebuild, so evicting the wrong key costs more than under LRU. */
 const lfuSampleFactor = 3;
+/**
+ * Repeated sweeps reach the keys that have gone unexamined for longest, and twice as many of those are
+ * due as in a random sample. Half the samples therefore choose equally old victims.
+ */
+const sweepSampleFactor = 1 / 2;
 /** The pause after a batch that made no room. */
 const retryMs = 200;
 
@@ -165,9 +170,11 @@ export class Evictor {
       score: scoreOf(candidate, nowMs),
     }));
     const { samples, order, limitBytes } = settings();
-    const strictness = order === 'lfu' ? lfuSampleFactor : 1;
+    const strictness =
+      (order === 'lfu' ? lfuSampleFactor : 1) *
+      (this.#sampler?.keepsSweeping ? sweepSampleFactor : 1);
     const excessBytes = usedBytes - limitBytes * targetShare;
-    const goal = { bytes: excessBytes, samples: samples * strictness, keys };
+    const goal = { bytes: excessBytes, samples: Math.ceil(samples * strictness), keys };
     const chosen = this.#selector.select(scored, goal).map(({ candidate }) => candidate);
     // The selection assumed collections of average size. Measure them, and keep only as many victims
     // as the goal needs. No victim follows the last one, so its size cannot change the result.

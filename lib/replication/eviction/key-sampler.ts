@@ -85,6 +85,11 @@ export class KeySampler {
     return this.#known !== undefined && this.#unswept.size === 0;
   }
 
+  /** True if the candidates do not fit in memory, so that the sweeps go on. */
+  get keepsSweeping(): boolean {
+    return this.#known === undefined;
+  }
+
   /** Call for each write of a top-level key. */
   onWrite(recordKey: RecordKey, row: Buffer | undefined): void {
     if (this.#known === undefined) return;

@@ -23,7 +23,7 @@ export const evictionDirectives: readonly SupportedDirective[] = [
     default: '5',
     ...integer(1, 64),
     mutable: true,
-    summary: 'Keys examined for each one that is evicted; more is more exact and slower.',
+    summary: 'Random keys examined for each one that is evicted; more is more exact and slower.',
   },
   {
     name: 'lfu-log-factor',
