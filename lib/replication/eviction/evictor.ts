@@ -26,8 +26,8 @@ const targetShare = 0.99;
 /** A frequency takes long to rebuild, so evicting the wrong key costs more than under LRU. */
 const lfuSampleFactor = 3;
 /**
- * Repeated sweeps reach the keys that have gone unexamined for longest, and twice as many of those are
- * due as in a random sample. Half the samples therefore choose equally old victims.
+ * A sweep examines next the keys that it has not seen for longest. They include twice as many good
+ * victims as a random sample, so half as many samples give the same accuracy.
  */
 const sweepSampleFactor = 1 / 2;
 /** The pause after a batch that made no room. */

@@ -85,7 +85,7 @@ export class KeySampler {
     return this.#known !== undefined && this.#unswept.size === 0;
   }
 
-  /** True if the candidates do not fit in memory, so that the sweeps go on. */
+  /** True if the candidates do not fit in memory, so every sample must be read from disk. */
   get keepsSweeping(): boolean {
     return this.#known === undefined;
   }

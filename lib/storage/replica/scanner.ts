@@ -278,7 +278,7 @@ export class KeyScanner {
     return undefined;
   }
 
-  /** False for elements and for keys in other databases. Throws `corrupt` if the row is damaged. */
+  /** True if this is a top-level key of `db`. Throws `corrupt` if its key or row is damaged. */
   #isKeyOf(db: number, key: Buffer, row: Buffer): boolean {
     if (isElementKey(key) || databaseOf(key) !== db) return false;
     if (!this.#store.verify(key, row)) throw new StoreError('corrupt');

@@ -206,7 +206,7 @@ export class Sweeper {
   async #purgeCleared(meta: RecordKey): Promise<void> {
     if (!this.#options.isSingleNode()) return;
     const { rows, maintenance } = this.#replica;
-    // The conditions may change while the row is being read.
+    // The node may gain peers, or the key new elements, while the row is being read.
     const isPurgeable = (row: Buffer): boolean =>
       this.#options.isSingleNode() &&
       readRecordStatus(row).state === 'deleted' &&

@@ -148,7 +148,7 @@ export class ElementNameCache {
     return this.#oldEmpty.delete(id) || wasYoung;
   }
 
-  /** Moves old lists to the record cache, which may overwrite rows that it returned earlier. */
+  /** Moves old lists to the record cache. This invalidates any row views obtained from that cache. */
   pack(): void {
     while (this.#bytes > this.#maxBytes * packingShare) {
       const list = this.#lists.oldest?.value as List;
