@@ -120,6 +120,13 @@ export class ByteReader {
     return arrayBufferView(this.#memory, offset, length);
   }
 
+  /** Passes over the next `length` bytes and returns their offset. */
+  skip(length: number): number {
+    this.ensureAvailable(length);
+    this.at += length;
+    return this.at - length;
+  }
+
   /** Returns a short-lived copy of the next `length` bytes (see `pooledCopy`). */
   copy(length: number): Buffer {
     this.ensureAvailable(length);

@@ -93,7 +93,8 @@ describe('collection indexes', () => {
     it(`survive crashes during checkpoints and inlining on ${nodes} node(s) with quorum-strict ${strict}`, async () => {
       for (let seed = 1; seed <= Number(process.env['SEEDS'] ?? seeds); seed += 1) {
         const directives = { appendfsync: 'always', 'quorum-strict': strict };
-        const inlineLimits = seed % 2 ? undefined : { maxInlineBytes: 600, stepBytes: 1 };
+        const inlineLimits =
+          seed % 2 ? undefined : { maxInlineBytes: 600, maxNewInlineBytes: 1200, stepBytes: 1 };
         const options = { nodes, directives, hasTinyPages: true, inlineLimits };
         const ring = await new SimRing(seed, options).bootstrap();
         const reference = await new SimRing(seed, { nodes: 1 }).bootstrap();

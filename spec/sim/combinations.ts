@@ -5,12 +5,8 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { fromMapKey, mapKey } from '../../lib/base/bytes.ts';
-import { elementKindOf, isChunkKey } from '../../lib/storage/engine/element-keys.ts';
-import {
-  expandInlineRow,
-  isInlineKey,
-  parentKeyOf,
-} from '../../lib/storage/engine/inline/inline-row.ts';
+import { elementKindOf, isChunkKey, parentKeyOf } from '../../lib/storage/engine/element-keys.ts';
+import { expandInlineRow, isInlineKey } from '../../lib/storage/engine/inline/inline-row.ts';
 import { parseDataKey } from '../../lib/storage/engine/keys.ts';
 import { headerKey } from '../../lib/storage/replica/indexes/index-rows.ts';
 import {
@@ -64,7 +60,8 @@ export async function simulateCombinations(seed: number, nodes: number): Promise
 }
 
 function createRing(seed: number, nodes: number, random: SeededRandom): SimRing {
-  const inlineLimits = { maxInlineBytes: random.pick([200, 600, 2048]), stepBytes: 100 };
+  const maxInlineBytes = random.pick([200, 600, 2048]);
+  const inlineLimits = { maxInlineBytes, maxNewInlineBytes: 2 * maxInlineBytes, stepBytes: 100 };
   return new SimRing(seed, {
     nodes,
     reapGraceMs,

@@ -25,7 +25,7 @@ import {
 import { StoreError } from '../../base/errors.ts';
 import { dotBytes, readDot, writeDots } from '../../model/causal/record-codec.ts';
 import type { Dot } from '../../model/causal/version-vector.ts';
-import { keySuccessor, prefixUpperBound, topLevelKeyLength } from './keys.ts';
+import { keyFamilies, keySuccessor, prefixUpperBound, topLevelKeyLength } from './keys.ts';
 import type { KeyRange } from './storage.ts';
 
 /** These codes are stored on disk. Add new ones, but never change existing ones. */
@@ -112,6 +112,18 @@ export function isElementKey(dataKey: Buffer): boolean {
 /** Returns the data key of the collection that contains the element, without copying. */
 export function collectionKeyOf(elementKey: Buffer): Buffer {
   return elementKey.subarray(0, topLevelKeyLength(elementKey));
+}
+
+/** Like `collectionKeyOf`, but accepts any key. Returns undefined unless the row belongs to a collection. */
+export function parentKeyOf(key: Buffer): Buffer | undefined {
+  if (key[0] !== keyFamilies.data) return undefined;
+  try {
+    const length = topLevelKeyLength(key);
+    return length < key.length ? key.subarray(0, length) : undefined;
+  } catch (error) {
+    if (!(error instanceof StoreError)) throw error;
+    return undefined;
+  }
 }
 
 /** Throws `corrupt` if the bytes are not an element key. */

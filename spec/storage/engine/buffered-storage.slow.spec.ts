@@ -4,6 +4,8 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { maxBorrowedBytes } from '../../../lib/base/bytes.ts';
 import { createRealSystem } from '../../../lib/base/runtime/system.ts';
+import { elementKey } from '../../../lib/storage/engine/element-keys.ts';
+import { dataKey, familyRange } from '../../../lib/storage/engine/keys.ts';
 import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
 import { BufferedStorage } from '../../../lib/storage/engine/log/buffered-storage.ts';
 import {
@@ -66,6 +68,27 @@ describe('BufferedStorage reads of recent writes', () => {
     }
     await run(storage.compact({ from: key, to: Buffer.from('b') }));
     expect(recent()).to.equal(undefined);
+    await run(storage.close());
+  });
+
+  it('leaves buffered elements out of a scan of keys', async () => {
+    const { storage, run } = await simHarness();
+    const meta = dataKey({ slot: 1, hash32: 7, db: 0 }, Buffer.from('k'));
+    const keys = [meta, elementKey(meta, 'hash', 'f')];
+    const scan = async (skipsElements: boolean) => {
+      const cursor = storage.cursor({ ...familyRange('data'), skipsElements });
+      const page = await run(cursor.next(10));
+      await cursor.close();
+      return page.map(({ key }) => key);
+    };
+    await run(storage.open());
+    await run(
+      storage.batch(
+        keys.map((key) => ({ key, row: Buffer.from('row') })),
+        false,
+      ),
+    );
+    expect([await scan(true), await scan(false)]).to.deep.equal([[meta], keys]);
     await run(storage.close());
   });
 

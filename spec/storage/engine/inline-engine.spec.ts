@@ -32,7 +32,7 @@ class Harness {
   }
 
   async open(): Promise<this> {
-    const limits = { maxInlineBytes: 60, stepBytes: 50 };
+    const limits = { maxInlineBytes: 60, maxNewInlineBytes: 120, stepBytes: 50 };
     this.engine = new InlineEngine(
       this.disk,
       this.time.system(() => true),
@@ -222,7 +222,7 @@ describe('InlineEngine', () => {
 
   it('serves the right rows after a scan that passes more than it can keep', async () => {
     const harness = await new Harness().open();
-    const textOf = (n: number): string => `${n}`.padEnd(n % 7 === 0 ? 5000 : 3000, '.');
+    const textOf = (n: number): string => `${n}`.padEnd(n % 7 === 0 ? 15_000 : 3000, '.');
     await harness.write(range(900).map((n) => put(metaOf(n), textOf(n))));
     await harness.read({ ...allKeys, to: metaOf(2) });
     const early = await harness.engine.get(metaOf(1));
@@ -241,6 +241,23 @@ describe('InlineEngine', () => {
     // As in LevelDB, an urgent read is synchronous.
     harness.disk.get = (key) => harness.disk.rows.get(mapKey(key));
     for (const n of [0, 1]) expect(await harness.read(elementRange(metaOf(n)))).to.have.length(3);
+  });
+
+  it('stores a larger collection inline until it is first updated', async () => {
+    const harness = await withSmallHash();
+    const fields = (n: number, count: number) => range(count).map((at) => put(fieldOf(n, at)));
+    const rowsAddedBy = async (changes: readonly RowChange[]): Promise<number> => {
+      const before = harness.storedRecords;
+      await harness.write(changes);
+      return harness.storedRecords - before;
+    };
+    // Eight of these fields take 92 bytes, and twelve take 162.
+    expect(await rowsAddedBy(fields(1, 8))).to.equal(1);
+    expect(await rowsAddedBy(fields(2, 12))).to.equal(13);
+    expect(await rowsAddedBy([put(metaOf(1), 'new expiry')])).to.equal(1);
+    expect(await rowsAddedBy([put(fieldOf(1, 3), 'other')])).to.equal(8);
+    const values = (await harness.read(elementRange(metaOf(1)))).map(([, value]) => value);
+    expect(values).to.deep.equal(range(8).map((at) => (at === 3 ? 'other' : 'value')));
   });
 
   it('converts a collection whose metadata record alone fills a step', async () => {
@@ -267,6 +284,19 @@ describe('InlineEngine', () => {
     expect(await captureErrorCode(() => harness.get(fieldOf(0, 2)))).to.equal('corrupt');
     const values = (await harness.read(elementRange(metaOf(0)))).map(([, value]) => value);
     expect(values.filter((value) => value !== 'value')).to.have.length(1);
+  });
+
+  it('finds the same elements with point reads as with a cursor, whichever bit is flipped', async () => {
+    const harness = await withSmallHash();
+    const key = inlineKey(metaOf(0));
+    const intact = harness.disk.rows.get(mapKey(key)) as Buffer;
+    for (const bit of range(8 * intact.length)) {
+      const row = Buffer.from(intact);
+      row[bit >> 3] = (row[bit >> 3] as number) ^ (1 << (bit % 8));
+      harness.disk.revert(key, row);
+      for (const [name, value] of await harness.read(records))
+        expect(await harness.get(fromMapKey(name as string)), `bit ${bit}`).to.equal(value);
+    }
   });
 
   it('restores a lost spill marker once a scan has passed the elements', async () => {

@@ -3,6 +3,7 @@
  * them. Small ones move into an inline row, and the others get a marker.
  */
 import { emptyBytes, readLatin1, sameBytes } from '../../../base/bytes.ts';
+import { parentKeyOf } from '../element-keys.ts';
 import { prefixUpperBound } from '../keys.ts';
 import type { Cursor, RowChange, StorageEntry } from '../storage.ts';
 import {
@@ -11,13 +12,17 @@ import {
   inlineKey,
   isInlineKey,
   isSpillMarker,
-  parentKeyOf,
 } from './inline-row.ts';
 import { storeElements } from './inline-writes.ts';
 
 export interface InlineLimits {
   /** A collection whose element rows take more bytes than this is stored in separate rows. */
   readonly maxInlineBytes: number;
+  /**
+   * The higher limit for a collection that is stored for the first time. Each update rewrites the whole
+   * inline row, but many collections, such as cached objects, are never updated.
+   */
+  readonly maxNewInlineBytes: number;
   /** A conversion step ends with the first key after this many bytes of rows. */
   readonly stepBytes: number;
 }

@@ -15,6 +15,7 @@ import { StoreError } from '../../../base/errors.ts';
 import { andThen, type MaybePromise, noop } from '../../../base/maybe-promise.ts';
 import type { System } from '../../../base/runtime/interfaces.ts';
 import { yieldToEventLoop } from '../../../base/runtime/time-slicing.ts';
+import { parentKeyOf } from '../element-keys.ts';
 import { familyRange, nodeMetadataKey } from '../keys.ts';
 import { flushedFrameKey } from '../log/buffer-flusher.ts';
 import { encodeMetadataRow } from '../node-metadata.ts';
@@ -32,15 +33,19 @@ import type {
 } from '../storage.ts';
 import { type InlineLimits, planConversionStep } from './conversion.ts';
 import { ElementDigests } from './element-digests.ts';
-import { findInline, openCursor } from './inline-reads.ts';
-import { inlineKey, isSpillMarker, parentKeyOf } from './inline-row.ts';
+import { openCursor } from './inline-reads.ts';
+import { findInline, inlineKey, isSpillMarker } from './inline-row.ts';
 import { type InlineWriteDeps, writeTranslated } from './inline-writes.ts';
 import { ScannedRows } from './scanned-rows.ts';
 
 const version = 1;
 const stateKey = nodeMetadataKey('inline-rows');
 const records = familyRange('data');
-const defaultLimits: InlineLimits = { maxInlineBytes: 2048, stepBytes: 64 * 1024 };
+const defaultLimits: InlineLimits = {
+  maxInlineBytes: 2048,
+  maxNewInlineBytes: 8192,
+  stepBytes: 64 * 1024,
+};
 const maxSpilledHints = 1024;
 
 export class InlineEngine implements StorageEngine {
@@ -77,6 +82,7 @@ export class InlineEngine implements StorageEngine {
       rows: engine,
       digests: this.#digests,
       maxInlineBytes: limits.maxInlineBytes,
+      maxNewInlineBytes: limits.maxNewInlineBytes,
       isConverted: (parent) => isBefore(parent, this.#position),
       yieldToOthers: () => yieldToEventLoop(system.timers),
     };

@@ -1,34 +1,17 @@
 /** Presents the elements of inline rows as separate rows to point reads and cursors. */
 import { assert } from '../../../base/assert.ts';
 import { emptyBytes, readLatin1, sameBytes } from '../../../base/bytes.ts';
-import { StoreError } from '../../../base/errors.ts';
 import { andThen, isPromise, type MaybePromise, noop } from '../../../base/maybe-promise.ts';
+import { parentKeyOf } from '../element-keys.ts';
 import { keyFamilies, prefixUpperBound } from '../keys.ts';
 import type { Cursor, KeyRange, StorageEntry } from '../storage.ts';
 import type { ElementDigests, Listing } from './element-digests.ts';
-import {
-  damagedSuffix,
-  decodeInlineRow,
-  expandInlineRow,
-  inlineKey,
-  isInlineKey,
-  isSpillMarker,
-  parentKeyOf,
-} from './inline-row.ts';
+import { expandInlineRow, inlineKey, isInlineKey, isSpillMarker } from './inline-row.ts';
 
 /** The rows as they are stored. */
 export interface StoredRows {
   get(key: Buffer, isUrgent?: boolean): MaybePromise<Buffer | undefined>;
   cursor(range: KeyRange): Cursor;
-}
-
-/** Throws `corrupt` if the element may be in a part of the row that cannot be parsed. */
-export function findInline(row: Buffer, parent: Buffer, key: Buffer): Buffer | undefined {
-  const elements = decodeInlineRow(row);
-  const found = elements.get(readLatin1(key, parent.length, key.length));
-  if (found === undefined && elements.has(damagedSuffix))
-    throw new StoreError('corrupt', `key ${key.toString('hex', 0, 64)}`);
-  return found;
 }
 
 /**

@@ -11,9 +11,15 @@
  */
 import { ByteReader, CodecError } from '../../../base/byte-reader.ts';
 import { ByteWriter } from '../../../base/byte-writer.ts';
-import { allocPooled, copyInto, mapKey, writeLatin1 } from '../../../base/bytes.ts';
+import {
+  allocPooled,
+  arrayBufferView,
+  copyInto,
+  readLatin1,
+  view,
+  writeLatin1,
+} from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
-import { keyFamilies, topLevelKeyLength } from '../keys.ts';
 import type { StorageEntry } from '../storage.ts';
 
 /** Element rows by the suffix of their keys, as a string from `mapKey`. */
@@ -24,18 +30,6 @@ export const damagedSuffix = '\x01\xffdamaged';
 export const inlineSuffix = '\0';
 /** A shorter row has no room for an element, so a damaged marker is still a marker. */
 const minInlineRowBytes = 4;
-
-/** Returns the collection's key, or undefined unless the key belongs to an element or inline row. */
-export function parentKeyOf(key: Buffer): Buffer | undefined {
-  if (key[0] !== keyFamilies.data) return undefined;
-  try {
-    const length = topLevelKeyLength(key);
-    return length < key.length ? key.subarray(0, length) : undefined;
-  } catch (error) {
-    if (!(error instanceof StoreError)) throw error;
-    return undefined;
-  }
-}
 
 export function childKey(parent: Buffer, suffix: string): Buffer {
   const key = allocPooled(parent.length + suffix.length);
@@ -71,22 +65,62 @@ export function encodeInlineRow(elements: InlineElements): Buffer {
   return writer.finish();
 }
 
-/** Returns views of `row`. Never throws: bytes that cannot be parsed become a corrupt element. */
-export function decodeInlineRow(row: Buffer): InlineElements {
-  const elements: InlineElements = new Map();
+/**
+ * Passes the offsets of each element's suffix and row to `visit`. Returns the offset of the first
+ * bytes that cannot be parsed, or undefined if there are none.
+ */
+function forEachElement(
+  row: Buffer,
+  visit: (suffixAt: number, suffixEnd: number, rowAt: number, rowEnd: number) => void,
+): number | undefined {
   const reader = new ByteReader('an inline collection', row);
   let start = 0;
   try {
     for (; !reader.isAtEnd; start = reader.at) {
-      const suffix = mapKey(reader.bytes(reader.varint()));
-      if (suffix <= inlineSuffix) throw reader.error('has an invalid element key');
-      elements.set(suffix, reader.bytes(reader.varint()));
+      const length = reader.varint();
+      const suffixAt = reader.skip(length);
+      // Neither suffix can belong to an element.
+      if (length === 0 || (length === 1 && row[suffixAt] === 0)) return start;
+      const rowAt = reader.skip(reader.varint());
+      visit(suffixAt, suffixAt + length, rowAt, reader.at);
     }
+    return undefined;
   } catch (error) {
     if (!(error instanceof CodecError)) throw error;
-    elements.set(damagedSuffix, row.subarray(start));
+    return start;
   }
+}
+
+/** Returns views of `row`. Never throws: bytes that cannot be parsed become a corrupt element. */
+export function decodeInlineRow(row: Buffer): InlineElements {
+  const elements: InlineElements = new Map();
+  const { buffer, byteOffset } = row;
+  const damagedAt = forEachElement(row, (suffixAt, suffixEnd, rowAt, rowEnd) => {
+    const value = arrayBufferView(buffer, byteOffset + rowAt, rowEnd - rowAt);
+    elements.set(readLatin1(row, suffixAt, suffixEnd), value);
+  });
+  if (damagedAt !== undefined) elements.set(damagedSuffix, row.subarray(damagedAt));
   return elements;
+}
+
+/**
+ * Returns a view of one element's row without decoding the others. Throws `corrupt` if the element may
+ * be in a part of the row that cannot be parsed.
+ */
+export function findInline(row: Buffer, parent: Buffer, key: Buffer): Buffer | undefined {
+  const length = key.length - parent.length;
+  let found: Buffer | undefined;
+  const damagedAt = forEachElement(row, (suffixAt, suffixEnd, rowAt, rowEnd) => {
+    if (suffixEnd - suffixAt !== length) return;
+    // Names often share a prefix, so compare from the end.
+    for (let at = length - 1; at >= 0; at -= 1)
+      if (row[suffixAt + at] !== key[parent.length + at]) return;
+    found = view(row, rowAt, rowEnd);
+  });
+  if (damagedAt === undefined) return found;
+  if (readLatin1(key, parent.length, key.length) === damagedSuffix) return row.subarray(damagedAt);
+  if (found === undefined) throw new StoreError('corrupt', `key ${key.toString('hex', 0, 64)}`);
+  return found;
 }
 
 /** Returns the elements of an inline row or spill marker in key order. */

@@ -2,7 +2,7 @@
 import { emptyBytes, mapKey, readLatin1, sameBytes } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
 import { andThen, isPromise, type MaybePromise } from '../../../base/maybe-promise.ts';
-import { elementRange } from '../element-keys.ts';
+import { elementRange, parentKeyOf } from '../element-keys.ts';
 import { keyFamilies } from '../keys.ts';
 import type { RowChange } from '../storage.ts';
 import type { ElementDigests, Listing } from './element-digests.ts';
@@ -16,13 +16,13 @@ import {
   inlineKey,
   isInlineKey,
   isSpillMarker,
-  parentKeyOf,
 } from './inline-row.ts';
 
 export interface InlineWriteDeps {
   readonly rows: StoredRows;
   readonly digests: ElementDigests;
   readonly maxInlineBytes: number;
+  readonly maxNewInlineBytes: number;
   /** True if the key has no elements unless it has an inline row or a spill marker. */
   isConverted(parent: Buffer): boolean;
   yieldToOthers(): PromiseLike<void>;
@@ -120,8 +120,8 @@ function translate(
       if (change.row === undefined) elements.delete(suffix);
       else elements.set(suffix, change.row);
     }
-    const isSpilled =
-      elements.size > 0 && storeElements(parent, elements, deps.maxInlineBytes, stored);
+    const maxBytes = row === undefined ? deps.maxNewInlineBytes : deps.maxInlineBytes;
+    const isSpilled = elements.size > 0 && storeElements(parent, elements, maxBytes, stored);
     if (elements.size === 0 && row !== undefined)
       stored.push({ key: inlineKey(parent), row: undefined });
     key.after = { suffixes: [...elements.keys()], isSpilled };

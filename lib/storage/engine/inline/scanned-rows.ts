@@ -12,7 +12,7 @@ import type { StoredRows } from './inline-reads.ts';
 const maxBytes = 2 * 1024 * 1024;
 const firstBytes = 16 * 1024;
 /** A row is not kept if it and its key together exceed this size. */
-const maxEntryBytes = 4096;
+const maxEntryBytes = 12 * 1024;
 const headerBytes = 4;
 
 export class ScannedRows implements StoredRows {

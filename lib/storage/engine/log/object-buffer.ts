@@ -17,6 +17,7 @@ import { assert } from '../../../base/assert.ts';
 import { arrayBufferView, copyInto, pooledCopy, view } from '../../../base/bytes.ts';
 import { OffsetIndex } from '../../../base/offset-index.ts';
 import { consumePrefetched } from '../../../base/prefetch.ts';
+import { parentKeyOf } from '../element-keys.ts';
 import { hashOfRowKey } from '../keys.ts';
 import type { KeyRange, RowChange } from '../storage.ts';
 import {
@@ -210,7 +211,11 @@ export class ObjectBuffer {
    * Returns copies of the list's rows within the range, sorted by key. Returns undefined if that
    * would visit more than `max` entries.
    */
-  rowsInList(list: number, { from, to }: KeyRange, max: number): readonly RowChange[] | undefined {
+  rowsInList(
+    list: number,
+    { from, to, skipsElements }: KeyRange,
+    max: number,
+  ): readonly RowChange[] | undefined {
     const startAt = this.#start % this.#size;
     const found: RowChange[] = [];
     let newer = this.usedBytes;
@@ -226,6 +231,7 @@ export class ObjectBuffer {
       if (this.#u32(entry + successorAt) !== 0) continue;
       if (this.#isKeyBefore(entry, from) || !this.#isKeyBefore(entry, to)) continue;
       const { key, row } = this.#changeAt(entry);
+      if (skipsElements === true && parentKeyOf(key) !== undefined) continue;
       found.push({ key: pooledCopy(key), row: row && pooledCopy(row) });
     }
     return found.sort((a, b) => a.key.compare(b.key));
