@@ -21,7 +21,7 @@ const smokeRuns = 24;
  * the seed that last detected the mutant, and continues from there if that seed no longer does.
  */
 const firstSeeds = new Map([
-  ['B7', 8],
+  ['B7', 3],
   ['V2', 33],
   ['B23', 191],
 ]);
