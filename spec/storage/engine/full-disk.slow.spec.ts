@@ -14,6 +14,7 @@ import { dataRange } from '../../../lib/storage/engine/keys.ts';
 import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
 import { BufferedStorage } from '../../../lib/storage/engine/log/buffered-storage.ts';
 import { Store } from '../../../lib/storage/engine/store.ts';
+import { readRowPages } from '../../../lib/storage/replica/rows/row-pages.ts';
 import { captureError } from '../../contract/storage-contract.ts';
 import {
   rowText,
@@ -52,6 +53,22 @@ async function exhaustInodes(folder: string): Promise<void> {
   const tryCreate = (index: number): Promise<boolean> =>
     captureError(writeFile(join(folder, `${index}`), '')).then((error) => error === undefined);
   for (let index = 0; await tryCreate(index); index += 1);
+}
+
+/** A fenced store may reopen its storage at any moment. That ends a scan, but a point read waits. */
+async function countRecords(store: Store, attempts = 5): Promise<number> {
+  try {
+    let count = 0;
+    for await (const { rows } of readRowPages(store, dataRange(), 100)) count += rows.length;
+    return count;
+  } catch (error) {
+    const isInterrupted =
+      error instanceof StoreError &&
+      (error.code === 'closed' || /being reopened/.test(error.message));
+    if (!isInterrupted || attempts === 1) throw error;
+    await store.get(testDataKey('k0'));
+    return countRecords(store, attempts - 1);
+  }
 }
 
 describe('Store on a full disk', () => {
@@ -226,14 +243,8 @@ describe('Store on a full disk', () => {
       for (const name of acknowledged) {
         expect(rowText(await store.get(testDataKey(name)))).to.equal(name.repeat(2000));
       }
-      const cursor = store.cursor(dataRange());
-      let count = 0;
-      for (let page = await cursor.next(100); page.length > 0; page = await cursor.next(100)) {
-        count += page.length;
-      }
-      await cursor.close();
       // The write that hit the full disk may have been applied.
-      expect(count).to.be.within(acknowledged.length, acknowledged.length + 1);
+      expect(await countRecords(store)).to.be.within(acknowledged.length, acknowledged.length + 1);
     };
     const acknowledged: string[] = [];
     let store = await start();
