@@ -120,7 +120,7 @@ export class ByteReader {
     return arrayBufferView(this.#memory, offset, length);
   }
 
-  /** Passes over the next `length` bytes and returns their offset. */
+  /** Skips `length` bytes and returns the offset at which they start. */
   skip(length: number): number {
     this.ensureAvailable(length);
     this.at += length;

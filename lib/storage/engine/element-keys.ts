@@ -114,7 +114,10 @@ export function collectionKeyOf(elementKey: Buffer): Buffer {
   return elementKey.subarray(0, topLevelKeyLength(elementKey));
 }
 
-/** Like `collectionKeyOf`, but accepts any key. Returns undefined unless the row belongs to a collection. */
+/**
+ * Returns the collection's data key if `key` is that of an element, chunk or inline row. Returns
+ * undefined for any other key, including a malformed one.
+ */
 export function parentKeyOf(key: Buffer): Buffer | undefined {
   if (key[0] !== keyFamilies.data) return undefined;
   try {

@@ -32,7 +32,7 @@ export interface KeyRange {
   readonly to: Buffer;
   readonly reverse?: boolean;
   readonly keysOnly?: boolean;
-  /** Marks a scan of keys. The elements of collections may then be left out or outdated. */
+  /** Set if only top-level keys are needed. Element rows may then be omitted or stale. */
   readonly skipsElements?: boolean;
   /** A hint that the rows will probably be deleted soon. */
   readonly precedesRemoval?: boolean;

@@ -206,7 +206,7 @@ export class Sweeper {
   async #purgeCleared(meta: RecordKey): Promise<void> {
     if (!this.#options.isSingleNode()) return;
     const { rows, maintenance } = this.#replica;
-    // The node may gain peers, or the key new elements, while the row is being read.
+    // Check again after the read: a peer may have joined, or an element may have been written.
     const isPurgeable = (row: Buffer): boolean =>
       this.#options.isSingleNode() &&
       readRecordStatus(row).state === 'deleted' &&

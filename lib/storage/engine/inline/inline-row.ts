@@ -79,7 +79,7 @@ function forEachElement(
     for (; !reader.isAtEnd; start = reader.at) {
       const length = reader.varint();
       const suffixAt = reader.skip(length);
-      // Neither suffix can belong to an element.
+      // An element's suffix is never empty or equal to `inlineSuffix`.
       if (length === 0 || (length === 1 && row[suffixAt] === 0)) return start;
       const rowAt = reader.skip(reader.varint());
       visit(suffixAt, suffixAt + length, rowAt, reader.at);
