@@ -83,7 +83,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: redynamo }
       containers:
         - name: redynamo
-          image: redynamo:0.3.0
+          image: redynamo:0.4.0
           args:
             - --node-name
             - $(POD_NAME)

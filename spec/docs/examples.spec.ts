@@ -17,7 +17,7 @@ const notExecuted = [
   'npm test',
   // The two installation blocks need a registry. package.slow.spec.ts packs and installs the package.
   'npm pack',
-  'npm install --global ./redynamo-0.3.0.tgz',
+  'npm install --global ./redynamo-0.4.0.tgz',
   'npm ci && npm install --global .',
   'npm ci && npm prune --omit=dev',
   'npm install --global "$(npm pack --silent "$URL")"',

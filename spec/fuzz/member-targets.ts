@@ -228,7 +228,6 @@ export const memberTargets: readonly FuzzTarget[] = [
         settings,
         given: ['databases'],
         replace: 'a node',
-        readsNewFormats: true,
       },
     ],
     write: encodeJoinRequest,

@@ -4,7 +4,7 @@ import { Deferred } from '../../lib/base/maybe-promise.ts';
 import type { Dispatch } from '../../lib/commands/core/dispatch.ts';
 import type { Reply } from '../../lib/redis/resp/reply.ts';
 import { decodeReply } from '../../lib/redis/resp/reply-codec.ts';
-import { buildReleaseModule, previousRelease } from '../support/released-build.ts';
+import { buildReleaseModule, latestRelease } from '../support/released-build.ts';
 import type { NodeRelease } from './sim-machine.ts';
 
 const maxFrameBytes = 64 * 1024 * 1024;
@@ -19,7 +19,7 @@ const files = [
 
 /** Returns undefined if the git history of this checkout does not include the release. */
 export async function loadReleasedNode(): Promise<NodeRelease | undefined> {
-  const entry = buildReleaseModule(previousRelease, files);
+  const entry = buildReleaseModule(latestRelease, files);
   if (entry === undefined) return undefined;
   const release = await import(entry);
   const { createNode, Config, PeerTransport, Session, encodeReply, createProcessDeps } = release;

@@ -247,7 +247,7 @@ describe('XREAD clients that are blocked on one stream', () => {
   });
 });
 
-describe('blocked clients in a ring with members on version 0.2.0', () => {
+describe('blocked clients in a ring with members on version 0.3.0', () => {
   for (const [name, type] of Object.entries<WorkerType>(workerTypes)) {
     it(`are all served in ${name}, whichever version coordinates the key`, async function () {
       const release = await loadReleasedNode();

@@ -2,7 +2,6 @@
 
 import { expect } from 'chai';
 import { maxWrittenKeys } from '../../lib/commands/session/written-keys.ts';
-import { loadReleasedNode } from './released-program.ts';
 import type { CommandArg } from './sim-connection.ts';
 import { SimRing } from './sim-ring.ts';
 
@@ -79,23 +78,6 @@ describe('a stream in a simulated ring', () => {
   it('acknowledges an XADD that spans a pause, even if the stream has a consumer group', async () => {
     const ring = await new SimRing(57, slowRing).bootstrap();
     expect(await repliesAcrossPauses(ring, 's')).to.deep.equal(['jobs id', 'news id']);
-  });
-
-  it('keeps the entry format and the UNCERTAIN reply of 0.2.0 while a member runs it', async function () {
-    const released = await loadReleasedNode();
-    if (released === undefined) this.skip();
-    const program = (node: number) => (node === 2 ? released : undefined);
-    const ring = await new SimRing(57, { ...slowRing, program }).bootstrap();
-    let tag = 's';
-    while (!/^n[12],n3/.test(`${await ring.run(0, 'DYN.RING', 'OWNERS', tag)}`)) tag += 's';
-    expect(await repliesAcrossPauses(ring, tag)).to.deep.equal(['jobs -UNCERTAIN', 'news id']);
-    const entries = await convergedEntries(ring, `{${tag}}jobs`);
-    ring.crash(
-      `${await ring.run(0, 'DYN.RING', 'OWNERS', tag)}`.startsWith('n1') ? 0 : 1,
-      'process',
-    );
-    await ring.time.advance(3000);
-    expect(await ring.run(2, 'XRANGE', `{${tag}}jobs`, '-', '+')).to.deep.equal(entries);
   });
 
   it('delivers 1000 entries to one blocked consumer and the rest to the next', async () => {

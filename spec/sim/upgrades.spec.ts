@@ -2,13 +2,12 @@
 
 import { expect } from 'chai';
 import { Deferred } from '../../lib/base/maybe-promise.ts';
-import { isCounterRow, readRecordStatus } from '../../lib/storage/records/stored-record.ts';
 import { UpgradeLoad } from '../support/upgrade-load.ts';
 import { loadReleasedNode } from './released-program.ts';
 import type { NodeRelease } from './sim-machine.ts';
 import { SimRing } from './sim-ring.ts';
 
-type Version = 'version 0.2.0' | 'this build';
+type Version = 'version 0.3.0' | 'this build';
 type Versions = readonly [Version, Version, Version];
 
 const seeds = [1, 3];
@@ -112,13 +111,13 @@ describe('a mixed-version ring', () => {
     if (released === undefined) this.skip();
   });
 
-  const old = 'version 0.2.0';
+  const old = 'version 0.3.0';
   const current = 'this build';
   const changes: readonly (readonly [string, Versions, number])[] = [
     ['the first member is upgraded', [old, old, old], 0],
     ['the second member is upgraded', [current, old, old], 1],
     ['the last member is upgraded', [current, current, old], 2],
-    ['a member is downgraded to version 0.2.0', [current, current, old], 0],
+    ['a member is downgraded to version 0.3.0', [current, current, old], 0],
   ];
   for (const [scenario, versions, index] of changes) {
     it(`keeps every acknowledged increment while ${scenario}`, async () => {
@@ -172,59 +171,6 @@ describe('a mixed-version ring', () => {
     for (const node of ring.present) if ((await ring.info(node)).get(field) !== value) return false;
     return true;
   }
-
-  it('refuses sloppy writes and stores none of their forms while a member runs 0.2.0', async () => {
-    const ring = await startRing(1, 5, (node) => node > 0);
-    for (const node of [0, 1, 2]) ring.crash(node, 'process');
-    await ring.time.advance(2000);
-    await ring.run(3, 'CONFIG', 'SET', 'sloppy-increments', 'yes');
-    for (let tag = 0; tag < 40; tag += 1) {
-      const owners = `${await ring.run(3, 'DYN.RING', 'OWNERS', tag)}`;
-      const expected = owners.match(/n[45]/g)?.length === 2 ? /^1$/ : /^-UNAVAILABLE/;
-      for (const command of ['SADD', 'RPUSH', 'INCRBY'])
-        expect(`${await ring.run(3, command, `{${tag}}${command}`, 1)}`).to.match(expected);
-      expect(await ring.run(3, 'SET', tag, 1)).to.equal('+OK');
-    }
-    const states = [3, 4]
-      .flatMap((node) => [...ring.at(node).disk.rows])
-      .filter(([name]) => /^[dh]/.test(name))
-      .map(([, row]) => readRecordStatus(row).state);
-    expect(states)
-      .to.include('load-bearing')
-      .and.not.include('partial')
-      .and.not.include('provisional');
-  });
-
-  it('merges increments once the last member is upgraded, and then refuses 0.2.0', async () => {
-    const upgraded = new Set([0, 1]);
-    const ring = await startRing(1, 3, (node) => upgraded.has(node));
-    const holdsCounters = (): boolean =>
-      [...ring.at(0).disk.rows].some(([name, row]) => name.startsWith('d') && isCounterRow(row));
-    const incrementAll = async (expected: number): Promise<void> => {
-      for (const key of keys) expect(await ring.run(0, 'INCR', key)).to.equal(expected);
-      await ring.time.advance(2000);
-    };
-    const restartLast = async (): Promise<void> => {
-      await ring.time.run(ring.stop(2));
-      await ring.time.run(ring.start(2));
-      await ring.time.advance(2000);
-    };
-    await incrementAll(1);
-    expect(holdsCounters()).to.equal(false);
-    upgraded.add(2);
-    await restartLast();
-    await incrementAll(2);
-    expect(holdsCounters()).to.equal(true);
-
-    await ring.time.run(ring.join(3, [0]));
-    expect(`${ring.at(3).startError}`).to.include('upgrade the joining node');
-    upgraded.delete(2);
-    await restartLast();
-    expect(`${ring.at(2).startError}`).to.include('a format that this version does not support');
-    upgraded.add(2);
-    await ring.time.run(ring.start(2));
-    expect(await ring.run(2, 'DYN.GET', 'a', 'LOCAL')).to.have.deep.property('1', ['2']);
-  });
 
   const { UPGRADES: runs = '1' } = process.env;
   for (let seed = 1; seed <= Number(runs); seed += 1) {

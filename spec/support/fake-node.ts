@@ -266,7 +266,7 @@ export class FakeNode {
         },
         ring: () => this.ring,
         report: failRingChange,
-        members: { active: [0], allSupport: () => true, requireAll: () => undefined },
+        members: { active: [0] },
         slotMap: () => this.slotMap,
         changes: this.changes,
         isMultiNode: this.coordinator.quorum().n > 1,

@@ -12,9 +12,9 @@ import { root } from './root.ts';
 export const oldestRelease = '5394cea';
 /** The last release that uses peer protocol 1. */
 export const protocol1Release = '52c81810';
-/** Version 0.2.0. */
-export const previousRelease = '28f47924';
-/** Version 0.3.0. */
+/** Version 0.2.0, which uses peer protocol 2. */
+export const protocol2Release = '28f47924';
+/** Version 0.3.0, the only release that can share a ring with this build. */
 export const latestRelease = 'fefb43f2';
 const tools = join(root, 'node_modules', '.bin');
 const program = join('dist', 'main.js');

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { reservePorts } from '../support/ports.ts';
-import { buildRelease, previousRelease } from '../support/released-build.ts';
+import { buildRelease, latestRelease } from '../support/released-build.ts';
 import { RingNode, RingProcess, until, useRing } from '../support/ring-process.ts';
 import { root } from '../support/root.ts';
 import { redynamo, type ToolRunOptions } from '../support/run-tool.ts';
@@ -206,21 +206,20 @@ describe('the tool with a ring, which these tests change step by step', () => {
   });
 });
 
-describe('the tool during an upgrade from 0.2.0', () => {
-  it('shows an older member, and asks to be connected to a newer one', async function () {
-    const old = buildRelease(previousRelease) ?? this.skip();
+describe('the tool during an upgrade', () => {
+  it('shows the version of each member through either release', async function () {
+    const old = buildRelease(latestRelease) ?? this.skip();
     const ring = await RingProcess.start({
       nodes: 2,
       program: (at) => (at === 0 ? old : undefined),
     });
     try {
-      expect((await redynamo(['wait', '-p', ring.node(1).port])).code).to.equal(0);
-      expect((await redynamo(['status', '-p', ring.node(1).port])).stdout).to.match(
-        /n1 .* up .* 0\.2\.0 /,
-      );
-      expect((await redynamo(['wait', '-p', ring.node(0).port])).stderr).to.include(
-        'connect to an upgraded member',
-      );
+      for (const { port } of ring.nodes) {
+        expect((await redynamo(['wait', '-p', port])).code).to.equal(0);
+        expect((await redynamo(['status', '-p', port])).stdout).to.match(
+          /n1 .* up .* 0\.3\.0 .*\nn2 .* up .* 0\.4\.0 /,
+        );
+      }
     } finally {
       await ring.remove();
     }

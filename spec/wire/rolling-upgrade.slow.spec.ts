@@ -1,15 +1,10 @@
-/** A ring is upgraded from earlier releases, one node at a time. The tests run in order. */
+/** A ring is upgraded from the previous release, one node at a time. The tests run in order. */
 
 import { randomInt } from 'node:crypto';
 import { expect } from 'chai';
 import type { Redis } from 'ioredis';
 import { RawClient } from '../support/raw-client.ts';
-import {
-  buildRelease,
-  latestRelease,
-  previousRelease,
-  protocol1Release,
-} from '../support/released-build.ts';
+import { buildRelease, latestRelease } from '../support/released-build.ts';
 import { patient, type RingNode, RingProcess, until } from '../support/ring-process.ts';
 import { type SendCommands, UpgradeLoad } from '../support/upgrade-load.ts';
 
@@ -32,7 +27,9 @@ function run({ client }: RingNode, line: string): Promise<unknown> {
   return client.call(command, args);
 }
 
-const stepsPerPhase = 200;
+const stepsPerPhase = 100;
+/** The values of `quorum-strict` with which clients run side by side. */
+const policies = ['no', 'yes'];
 
 function sendTo(client: Redis): SendCommands {
   const toPlain = (reply: unknown): unknown => {
@@ -48,29 +45,37 @@ function sendTo(client: Redis): SendCommands {
 describe('a rolling upgrade under load', () => {
   const clients: Redis[] = [];
   let ring: RingProcess;
-  let load: UpgradeLoad;
+  /** One for each of the `policies`, each in a database of its own. */
+  let loads: readonly UpgradeLoad[] = [];
   let programs: (string | undefined)[];
 
-  function connect(index: number): SendCommands {
+  function connect(index: number, db: number, strict: string): SendCommands {
     const client = ring.node(index).connect();
     clients.push(client);
-    return sendTo(client);
+    const send = sendTo(client);
+    const configured = Promise.all([
+      client.select(db),
+      client.call('DYN.POLICY', 'quorum-strict', strict),
+    ]);
+    return (commands) => configured.then(() => send(commands));
   }
 
-  function waitForWrites(): Promise<void> {
-    const target = load.acknowledged + stepsPerPhase;
-    return until('clients have written', async () => load.acknowledged >= target);
+  async function waitForWrites(): Promise<void> {
+    const targets = loads.map((load) => [load, load.acknowledged + stepsPerPhase] as const);
+    await until('clients have written', async () =>
+      targets.every(([load, target]) => load.acknowledged >= target),
+    );
   }
 
-  /** Restarts each node in turn with `program`, which defaults to this build. */
-  async function upgradeTo(program: string | undefined): Promise<void> {
+  /** Restarts each node in turn with this build. */
+  async function upgrade(): Promise<void> {
     for (const [index, node] of ring.nodes.entries()) {
-      await load.stop(index);
+      await Promise.all(loads.map((load) => load.stop(index)));
       await node.kill('SIGTERM');
       await waitForWrites();
-      programs[index] = program;
+      programs[index] = undefined;
       await ring.restart(index);
-      load.start(index);
+      for (const load of loads) load.start(index);
       await ring.waitUntilAllUp();
       await ring.waitForHintDelivery();
       await waitForWrites();
@@ -79,31 +84,32 @@ describe('a rolling upgrade under load', () => {
   }
 
   afterEach(async () => {
-    for (const index of ring?.nodes.keys() ?? []) void load?.stop(index);
+    for (const index of ring?.nodes.keys() ?? []) for (const load of loads) void load.stop(index);
     for (const client of clients.splice(0)) client.disconnect();
     await ring?.remove();
   });
 
-  for (const [nodes, strict, releases] of [
-    [3, 'yes', [protocol1Release, previousRelease, latestRelease]],
-    [5, 'no', [latestRelease]],
-  ] as const) {
-    it(`loses no write and returns no error on ${nodes} nodes through ${releases.join(', ')} (quorum-strict ${strict})`, async function () {
-      const builds = releases.map(buildRelease);
-      if (builds.includes(undefined)) this.skip();
-      programs = new Array(nodes).fill(builds[0]);
-      const program = (index: number) => programs[index];
+  for (const nodes of [3, 5]) {
+    it(`loses no write and returns no error on ${nodes} nodes with default and strict clients`, async function () {
+      const released = buildRelease(latestRelease) ?? this.skip();
+      programs = new Array(nodes).fill(released);
       ring = await RingProcess.start({
         nodes,
-        directives: [...patient, '--quorum-strict', strict],
-        program,
+        directives: patient,
+        program: (index) => programs[index],
       });
       await ring.waitUntilStable();
-      load = new UpgradeLoad(connect, (limit) => randomInt(limit));
-      for (const index of ring.nodes.keys()) load.start(index);
+      loads = policies.map(
+        (policy, db) =>
+          new UpgradeLoad(
+            (index) => connect(index, db, policy),
+            (limit) => randomInt(limit),
+          ),
+      );
+      for (const index of ring.nodes.keys()) for (const load of loads) load.start(index);
       await waitForWrites();
-      for (const build of [...builds.slice(1), undefined]) await upgradeTo(build);
-      expect(await load.findProblems(0)).to.deep.equal([]);
+      await upgrade();
+      for (const load of loads) expect(await load.findProblems(0)).to.deep.equal([]);
     }).timeout(600_000);
   }
 });
@@ -130,7 +136,7 @@ describe('a rolling upgrade from the previous release', () => {
   }
 
   before(async function () {
-    const previous = buildRelease(previousRelease);
+    const previous = buildRelease(latestRelease);
     if (previous === undefined) this.skip();
     ring = await RingProcess.start({
       nodes: 3,

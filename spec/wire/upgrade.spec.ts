@@ -3,13 +3,14 @@
 import { expect } from 'chai';
 import {
   buildRelease,
+  latestRelease,
   oldestRelease,
-  previousRelease,
   protocol1Release,
+  protocol2Release,
 } from '../support/released-build.ts';
 import { type RingNode, RingProcess, until } from '../support/ring-process.ts';
 
-const steps = `(5394cea -> 52c81810 -> 0.2.0, commit ${previousRelease} -> this version), or stop`;
+const steps = `0.2.0, commit ${protocol2Release} -> 0.3.0, commit ${latestRelease} -> this version`;
 const directives = ['--request-timeout-ms', '5000'];
 
 async function expectRefusal(node: RingNode, reason: RegExp): Promise<void> {
@@ -25,7 +26,7 @@ function startIsolated(node: RingNode): Promise<void> {
   return until(`${node.name} has started`, async () => node.log.includes('ready to accept'));
 }
 
-for (const release of [oldestRelease, protocol1Release]) {
+for (const release of [oldestRelease, protocol1Release, protocol2Release]) {
   describe(`a ring running release ${release}`, () => {
     let released: string | undefined;
     let ring: RingProcess | undefined;
@@ -53,7 +54,7 @@ for (const release of [oldestRelease, protocol1Release]) {
       await node.kill('SIGKILL');
       program = undefined;
       node.spawn([]);
-      await expectRefusal(node, /member n2 runs a release older than 0.2.0/);
+      await expectRefusal(node, /member n2 runs a release older than 0.3.0/);
       expect(node.child.stderr).to.include(steps);
 
       // Without its peer, the node cannot repair anything that its directory has lost.
@@ -77,7 +78,7 @@ for (const release of [oldestRelease, protocol1Release]) {
       ring = await RingProcess.start({ nodes: 1, program: () => program });
       program = undefined;
       const joining = await ring.add();
-      await expectRefusal(joining, /the seed at \S+ runs a release older than 0.2.0/);
+      await expectRefusal(joining, /the seed at \S+ runs a release older than 0.3.0/);
       expect(joining.child.stderr).to.include(steps);
       program = released;
       await ring.restart(1);
@@ -112,30 +113,29 @@ for (const release of [oldestRelease, protocol1Release]) {
       await ring.waitUntilAllUp();
     });
 
-    it('counts as down in an upgraded ring, until a majority is rolled back', async () => {
-      const previous = buildRelease(previousRelease);
-      const programs = [undefined, previous, previous];
-      ring = await RingProcess.start({ nodes: 3, directives, program: (index) => programs[index] });
+    it('counts as down once a member has served with this build, unless it is the majority', async () => {
+      let program = released;
+      ring = await RingProcess.start({ nodes: 3, directives, program: () => program });
       const node = ring.node(0);
-      await ring.node(2).kill('SIGTERM');
-      programs[2] = released;
-      await startIsolated(ring.node(2));
+      const start = (member: RingNode, build: string | undefined): Promise<void> => {
+        program = build;
+        return startIsolated(member);
+      };
+      await ring.killAll('SIGTERM');
+      await start(node, undefined);
+      await start(ring.node(2), released);
       await until('the member is refused', async () => node.log.includes(steps));
-      expect(await node.info('members_up')).to.equal('2');
-      expect(await node.client.incr('count')).to.equal(1);
 
       await node.kill('SIGTERM');
-      await ring.restart(0);
+      await start(node, undefined);
       await until('the member is refused again', async () => node.log.includes(steps));
-      await until('the other member is up', async () => (await node.info('members_up')) === '2');
-      expect(await node.client.incr('count')).to.equal(2);
+      expect(await node.info('members_up')).to.equal('1');
 
       await node.kill('SIGTERM');
-      await ring.node(1).kill('SIGTERM');
-      programs[1] = released;
-      await startIsolated(ring.node(1));
+      await start(ring.node(1), released);
+      program = undefined;
       node.spawn([]);
-      await expectRefusal(node, /member n[23] runs a release older than 0.2.0/);
+      await expectRefusal(node, /member n[23] runs a release older than 0.3.0/);
     });
 
     it('can be upgraded, downgraded and upgraded again while it holds only strings', async () => {
@@ -163,7 +163,7 @@ describe('a single node that has inlined a collection', () => {
   after(() => ring?.remove());
 
   it('keeps its data when 0.2.0 refuses to open the directory', async function () {
-    const released = buildRelease(previousRelease);
+    const released = buildRelease(protocol2Release);
     if (released === undefined) this.skip();
     let program: string | undefined = released;
     ring = await RingProcess.start({ nodes: 1, program: () => program });
@@ -181,26 +181,5 @@ describe('a single node that has inlined a collection', () => {
     await restartWith(undefined);
     await ring.waitUntilAllUp();
     expect(await node.client.hgetall('user')).to.deep.equal({ name: 'a', city: 'b' });
-  });
-});
-
-describe('a ring that is partly upgraded to 0.2.0', () => {
-  let ring: RingProcess | undefined;
-
-  after(() => ring?.remove());
-
-  it('does not admit this build through an upgraded seed', async function () {
-    const programs = [previousRelease, protocol1Release].map(buildRelease);
-    if (programs.includes(undefined)) this.skip();
-    const seeds: string[] = [];
-    ring = await RingProcess.start({
-      nodes: 2,
-      program: (index) => programs[index],
-      nodeDirectives: () => seeds,
-    });
-    const seed = ring.node(0);
-    seeds.push('--seeds', `${seed.host}:${seed.peerPort}`);
-    await expectRefusal(await ring.add(), /a member runs release 52c81810: upgrade every member/);
-    expect(await seed.members()).to.have.length(2);
   });
 });

@@ -5,11 +5,8 @@
  * To add a feature that other members must understand (a message, storage format or protocol rule):
  *
  *   1. Append its name to `capabilityNames` in the commit that implements it.
- *   2. Check for it before affecting other nodes. `ring.allSupport(name)` is true if all members
- *      support it. Otherwise `ring.requireAll(name, 'EVAL')` throws a client error that names a
- *      member that needs upgrading.
- *
- * `ring` is the `RingView`. Commands have the same two methods on `ClusterDeps.members`.
+ *   2. Check for it before affecting other nodes. `RingView.allSupport(name)` is true if all members
+ *      support it, and `RingView.supports(member, name)` if one does.
  *
  * A member that is down keeps the capabilities it last advertised. A member that this process has
  * never heard from is assumed to have the set common to all members. That set is persisted and also
@@ -26,44 +23,12 @@ import { guardRow } from '../../storage/engine/row.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import { corruptRow, readMetadataRow } from '../membership/mirrored-rows.ts';
 
-/**
- * Each name's index is its bit in a ping. Append only, up to 31 names. Every peer has those up to
- * `pipeline`; they are still advertised because 0.2.0 checks them.
- */
+/** The first bits of a set stand for features of 0.3.0, which every peer has. That release checks them. */
+const baselineBits = 29;
+/** The features added since then, in the order of their bits. Append only, up to 31 bits in all. */
 const capabilityNames = [
-  'leadership',
-  'transactions',
-  'trim',
-  'collections',
-  'forward-all',
-  'unacked-pops',
-  'same-slot',
-  'strays',
-  'chunks',
-  'fields',
-  'script-batches',
-  'users',
-  'stretches',
-  'cursors',
-  'shared-unacked-pops',
-  'keyless-batches',
-  'more-databases',
-  'database-acls',
-  'read-reports',
-  'repeated-values',
-  // Version 0.2.0. In the stored common set, it shows that every member has reached that version.
-  'pipeline',
-  // Makes `members_outdated` count the members that run 0.2.0.
-  'version-0.3',
-  'sloppy-writes',
-  'counters',
-  'operator-tools',
-  'ordered-commit',
-  'cross-group',
-  'piecewise-values',
-  // Field expiry, eviction and the commands added since Redis 7.0.
-  'redis-8',
-  // Separate recovery of proposals, chained requests, relayed pop acknowledgements and key times.
+  // Separate recovery of proposals, chained requests, relayed pop acknowledgements, key times,
+  // synced commits and pings on demand.
   'version-0.4',
 ] as const;
 export type Capability = (typeof capabilityNames)[number];
@@ -71,15 +36,23 @@ export type Capability = (typeof capabilityNames)[number];
 /** A set of capabilities, one bit each. */
 export type CapabilitySet = number;
 
-export const localCapabilities: CapabilitySet = 2 ** capabilityNames.length - 1;
+export const baselineCapabilities: CapabilitySet = 2 ** baselineBits - 1;
+export const localCapabilities: CapabilitySet = 2 ** (baselineBits + capabilityNames.length) - 1;
+/** The bit of the first release that stored collections in chunks. */
+const chunksBit = 1 << 8;
 
 export function hasCapability(capabilities: CapabilitySet, capability: Capability): boolean {
-  return (capabilities & (1 << capabilityNames.indexOf(capability))) !== 0;
+  return (capabilities & (1 << (baselineBits + capabilityNames.indexOf(capability)))) !== 0;
 }
 
-/** True if members with this common set write data that 0.2.0 cannot read. */
-function allowsNewFormats(common: CapabilitySet): boolean {
-  return hasCapability(common, 'sloppy-writes') || hasCapability(common, 'counters');
+/** True if a ring with this common set has been upgraded to 0.3.0 or later. */
+function includesBaseline(common: CapabilitySet): boolean {
+  return (common & baselineCapabilities) === baselineCapabilities;
+}
+
+/** True if a ring with this common set may have stored collections in chunks. */
+export function mayHaveChunks(common: CapabilitySet): boolean {
+  return (common & chunksBit) !== 0;
 }
 
 export interface MemberCapabilitiesOptions {
@@ -111,9 +84,14 @@ export class MemberCapabilities {
     return this.#common;
   }
 
-  /** True if the ring may hold data that 0.2.0 cannot read. */
-  get usesNewFormats(): boolean {
-    return allowsNewFormats(this.#persisted);
+  /** True if the ring has run on 0.3.0 or later, and may hold data that 0.2.0 cannot read. */
+  get isUpgraded(): boolean {
+    return includesBaseline(this.#common);
+  }
+
+  /** Call before the node serves. From then on, releases before 0.3.0 refuse its data directory. */
+  markUpgraded(): void {
+    if (!this.isUpgraded) this.#setCommon(this.#common | baselineCapabilities);
   }
 
   of(member: number): CapabilitySet {
@@ -133,10 +111,14 @@ export class MemberCapabilities {
       (all, other) => all & (this.#announced.get(other) ?? assumed),
       localCapabilities,
     );
-    this.#common = known;
-    if (known === this.#persisted) return;
-    this.#persisted = known;
-    this.#options.persist(known);
+    this.#setCommon(known);
+  }
+
+  #setCommon(common: CapabilitySet): void {
+    this.#common = common;
+    if (common === this.#persisted) return;
+    this.#persisted = common;
+    this.#options.persist(common);
   }
 }
 
@@ -161,6 +143,6 @@ export function saveCommonCapabilities(
   const bytes = new ByteWriter(8).varint(common).finish();
   const change = encodeNodeMetadata(rowName, bytes, hashes.crc32);
   // Version 0.2.0 reads this row at startup, before it could misread any data.
-  if (allowsNewFormats(common)) guardRow(change.key, change.row as Buffer, hashes.crc32);
+  if (includesBaseline(common)) guardRow(change.key, change.row as Buffer, hashes.crc32);
   store.write([change]).listen(noop, noop);
 }

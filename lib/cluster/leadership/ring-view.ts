@@ -4,7 +4,6 @@
  * survive a layout change.
  */
 
-import { RedisError } from '../../base/errors.ts';
 import { Deferred } from '../../base/maybe-promise.ts';
 import type { Layout } from '../../model/ring/layout.ts';
 import { type ActiveLayouts, PreferenceLists } from '../../model/ring/preference-list.ts';
@@ -284,20 +283,6 @@ export class RingView {
   allSupport(capability: Capability): boolean {
     for (const member of this.#retained) if (!this.supports(member, capability)) return false;
     return true;
-  }
-
-  /**
-   * Throws a client error unless every member supports the capability. `command` names the rejected
-   * command, and `prefix` is the error prefix.
-   */
-  requireAll(capability: Capability, command: string, prefix = 'ERR'): void {
-    if (this.allSupport(capability)) return;
-    const behind = this.#retained.filter((member) => !this.supports(member, capability));
-    const names = behind.map((member) => this.nameOf(member)).join(', ');
-    const verb = behind.length === 1 ? 'does' : 'do';
-    throw new RedisError(
-      `${prefix} ${command} has to wait until all members run this version; ${names} ${verb} not`,
-    );
   }
 
   /** Number of members that lack at least one of this node's capabilities. */

@@ -61,15 +61,12 @@ export interface JoinRequest {
   readonly given: readonly string[];
   /** Name or ID of the dead member to replace, or an empty string. */
   readonly replace: string;
-  /** False if the joining node runs 0.2.0, or a member that does has forwarded the request. */
-  readonly readsNewFormats: boolean;
 }
 
 const format = 2;
 const tagBytes = 8;
-/** Tells a 0.2.0 member that this node supports collections (128) and refuses protocol 1 (64). */
-const versionBits = 128 | 64;
-const newFormatsBit = 32;
+/** Version 0.3.0 admits a node only if its request has these bits, which rule out older releases. */
+const versionBits = 128 | 64 | 32;
 const flags = { bootstrap: 1, inRing: 2, listsYou: 4, removedYou: 8 } as const;
 
 export function ringTagOf(ringKey: Buffer, hashes: Hashes): Buffer {
@@ -145,12 +142,7 @@ export function encodeJoinRequest(request: JoinRequest): Buffer {
     .varint(partitions)
     .varint(databases)
     .varint(n)
-    .byte(
-      bits.reduce(
-        (mask, bit) => mask | bit,
-        versionBits | (request.readsNewFormats ? newFormatsBit : 0),
-      ),
-    )
+    .byte(bits.reduce((mask, bit) => mask | bit, versionBits))
     .lengthPrefixed(Buffer.from(replace))
     .finish();
 }
@@ -169,7 +161,7 @@ export function decodeJoinRequest(bytes: Buffer): JoinRequest {
   reader.expectEnd();
   const given = ringDirectives.filter((_, at) => (mask & (1 << at)) !== 0);
   const settings = { clusterName, partitions, databases, n };
-  return { id, info, settings, given, replace, readsNewFormats: (mask & newFormatsBit) !== 0 };
+  return { id, info, settings, given, replace };
 }
 
 function checkFormat(reader: ByteReader): void {

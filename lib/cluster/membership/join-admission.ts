@@ -24,7 +24,6 @@ import type { RingChanges, RingChangesDeps } from './ring-changes.ts';
 export interface JoinAdmissionDeps extends Omit<RingChangesDeps, 'consensus'> {
   readonly transport: Transport;
   readonly changes: RingChanges;
-  usesNewFormats(): boolean;
 }
 
 interface Candidate {
@@ -110,12 +109,8 @@ export class JoinAdmission {
     return emptyBytes;
   }
 
-  #validateRequest({ id, settings, given, readsNewFormats }: JoinRequest): void {
+  #validateRequest({ id, settings, given }: JoinRequest): void {
     const { topology } = this.#deps;
-    if (!readsNewFormats && this.#deps.usesNewFormats())
-      throw new RedisError(
-        'ERR version 0.2.0 cannot read the data of this ring; upgrade the joining node',
-      );
     if (topology.isRemoved(id)) {
       throw new RedisError(
         'ERR this node was removed from its ring: restart it with an empty data directory',

@@ -36,8 +36,6 @@ export interface MembershipDeps {
 }
 
 export interface MembershipOptions {
-  /** True if the ring may hold data that 0.2.0 cannot read. */
-  usesNewFormats?(): boolean;
   /** How long a member may be unresponsive before it is marked down. */
   readonly silenceMs: number;
   /** Builds the body of an outgoing ping. */
@@ -145,7 +143,6 @@ export class Membership {
       ...sharedDeps,
       transport,
       changes,
-      usesNewFormats: () => options.usesNewFormats?.() === true,
     });
   }
 

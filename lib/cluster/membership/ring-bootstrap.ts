@@ -225,7 +225,7 @@ export class RingBootstrap {
     const { settings, isGiven } = this.#options;
     const given = ringDirectives.filter((directive) => isGiven(directive));
     const info = this.#memberInfo(topology.selfId);
-    const request = { id: topology.selfId, info, settings, given, replace, readsNewFormats: true };
+    const request = { id: topology.selfId, info, settings, given, replace };
     await this.#join(peer, request).then(undefined, (error: unknown) => {
       if (!(error instanceof PeerError)) throw error;
       throw new RedisError(error.code === 'refused' ? error.message : `ERR ${error.message}`);

@@ -251,7 +251,7 @@ export class RingFormation implements MembershipPhase {
     const { settings, isGiven, replace } = this.#options;
     const given = ringDirectives.filter((name) => isGiven(name));
     const info = this.#options.info();
-    const request = { id: this.#id, info, settings, given, replace, readsNewFormats: true };
+    const request = { id: this.#id, info, settings, given, replace };
     const admitted = (): void => {
       this.#lastRejection = '';
     };

@@ -54,8 +54,6 @@ export interface MasterElectionDeps {
   members(): readonly SlotMapMember[];
   isMember(id: PeerId): boolean;
   isUp(id: PeerId): boolean;
-  /** True if the member's version understands the status message. */
-  isSupportedBy(id: PeerId): boolean;
   /** True if this node is fit to be the master. */
   canServe(): boolean;
 }
@@ -176,10 +174,10 @@ export class MasterElection {
   }
 
   #reachablePeers(): readonly PeerId[] {
-    const { selfId, members, isUp, isSupportedBy } = this.#deps;
+    const { selfId, members, isUp } = this.#deps;
     return members()
       .map(({ id }) => id)
-      .filter((id) => id !== selfId && isUp(id) && isSupportedBy(id));
+      .filter((id) => id !== selfId && isUp(id));
   }
 
   #ownVote(): Vote {
@@ -210,12 +208,12 @@ export class MasterElection {
   }
 
   #buildView(): SentinelView {
-    const { selfId, isUp, isSupportedBy } = this.#deps;
+    const { selfId, isUp } = this.#deps;
     const { epoch, masterId } = this.#nomination;
     const votes = this.#votes();
     const isAvailable = ({ id, state }: SlotMapMember): boolean => {
       if (id === masterId) return isMasterAvailable(this.#nomination, votes);
-      const abstains = this.#statuses.has(id) || !isSupportedBy(id);
+      const abstains = this.#statuses.has(id);
       return votes.get(id)?.isEligible ?? (abstains && isUp(id) && state === 'up');
     };
     const members = this.#deps.members().map((member) => ({

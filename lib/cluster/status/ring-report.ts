@@ -46,7 +46,7 @@ export interface NodeReport {
   readonly share: number;
   /** Partitions that the node receives in the current layout change or rebuild. */
   readonly transfer: { readonly done: number; readonly total: number };
-  /** Null if the node does not respond, or if it runs 0.2.0. */
+  /** Null if the node does not respond. */
   readonly vitals: NodeVitals | null;
 }
 

@@ -107,7 +107,7 @@ export class Dialler implements LinkOwner {
   /** Starts to replace the link. If that fails, the old link stays in use. */
   renew(): void {
     const { link, dialled } = this;
-    if (!link?.isRenewable || link.isTakingOver || this.#successor !== undefined) return;
+    if (link === undefined || link.isTakingOver || this.#successor !== undefined) return;
     const owner: LinkOwner = {
       ...detachedOwner,
       dialled,

@@ -23,7 +23,7 @@ import { assert } from '../../base/assert.ts';
 import { emptyBytes, readU48, writeU48 } from '../../base/bytes.ts';
 import { encodeLossless } from '../../base/lossless-utf8.ts';
 import type { Hashes } from '../../base/runtime/interfaces.ts';
-import { advertisedProtocol, outdatedPeerText, rotationProtocol } from './peer-protocol.ts';
+import { advertisedProtocol, minPeerProtocol, outdatedPeerText } from './peer-protocol.ts';
 
 /** The version of these four messages. The nonces carry the version of the peer protocol. */
 export const handshakeVersion = 2;
@@ -321,7 +321,8 @@ export class AcceptorHandshake implements Handshake {
     };
     this.#received = emptyBytes;
     this.#session = session;
-    const offered = secrets.slice(0, agreedProtocol(session) < rotationProtocol ? 1 : 2);
+    // An outdated peer must be able to authenticate, so that it can be told how to upgrade.
+    const offered = secrets.slice(0, agreedProtocol(session) < minPeerProtocol ? 1 : 2);
     const proofs = offered.map((secret) => computeProof('A', this.#party, session, secret));
     const header = Buffer.from([handshakeVersion, proofs.length > 1 ? statusTwoProofs : statusOk]);
     return { kind: 'more', send: Buffer.concat([magic, header, nonce, nodeId, ...proofs]) };

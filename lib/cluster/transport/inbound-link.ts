@@ -88,7 +88,7 @@ export class InboundLink implements LinkOwner {
 
   /** Asks the peer to replace the link; see `dialler.ts`. */
   renew(): void {
-    if (this.#link?.isRenewable) this.#sendReply(renewalKinds.request, heartbeatId, emptyBytes);
+    this.#sendReply(renewalKinds.request, heartbeatId, emptyBytes);
   }
 
   #switchLink(id: Buffer): void {

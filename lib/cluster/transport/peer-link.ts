@@ -28,7 +28,6 @@ import {
 } from './limits.ts';
 import { FrameReader, FrameWriter, type PeerMessage } from './peer-frames.ts';
 import type { PeerLogLimiter } from './peer-log-limiter.ts';
-import { rotationProtocol } from './peer-protocol.ts';
 import { type PeerSecurity, validSecrets } from './peer-security.ts';
 import type { Socket, SocketEvents } from './sockets.ts';
 import type { OutdatedPeerListener, PeerId, SentCounts } from './transport.ts';
@@ -84,8 +83,6 @@ export class PeerLink implements SocketEvents {
   token = 0;
   /** The same on both sides. Empty until the handshake has completed. */
   id: Buffer = emptyBytes;
-  /** False if the peer's protocol predates link renewal. */
-  isRenewable = false;
   readonly #context: LinkContext;
   readonly #security: PeerSecurity;
   readonly #createHandshake: HandshakeFactory;
@@ -284,7 +281,6 @@ export class PeerLink implements SocketEvents {
     this.peerId = step.peerId.toString('hex');
     this.token = step.token;
     this.id = step.linkId;
-    this.isRenewable = step.protocol >= rotationProtocol;
     this.#keepaliveAtMs = this.#context.system.clock.monotonicMs();
     this.#context.logLimiter.clear(this.#host());
     this.#owner.onReady();

@@ -12,7 +12,7 @@ import { RemoteBatch } from '../forwarding/forwarded-batch.ts';
 import type { KeyEvent } from '../notifications/notifier.ts';
 import { RelayedError } from '../protocol/errors.ts';
 import { contextInTransaction, submitTransaction } from '../transactions/atomic-handler.ts';
-import { createCrossShardRejection, noCommonOwnerError } from '../transactions/cross-shard.ts';
+import { createCrossShardRejection } from '../transactions/cross-shard.ts';
 import { anyKeyIsRemote, runSubcommand } from '../transactions/key-operations.ts';
 import { atomicOnKeys, checkCopyLimit, storeElements } from './elements.ts';
 import { type ComputedResult, computeInMemory } from './stored-results.ts';
@@ -79,7 +79,7 @@ export function crossShardStoreHandler(
   keysOf: Keys,
   gather: (call: CommandContext, args: readonly Buffer[]) => Promise<ComputedResult>,
 ): Handler {
-  const reject = createCrossShardRejection(keysOf, noCommonOwnerError('command'));
+  const reject = createCrossShardRejection(keysOf);
   return async (call, args) => {
     const [target = emptyBytes, ...sources] = keysOf(args);
     const { session, deps } = call;

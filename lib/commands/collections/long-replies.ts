@@ -58,10 +58,9 @@ export function longReplyHandler(run: Handler): Handler {
   };
   const streaming = atomicOnlyHandler(runAlone, firstKey, { takesHandle: true });
   return (call, args) => {
-    const { batched, deps, session } = call;
+    const { batched, session } = call;
     const mayStream = !batched && session.stream !== undefined && session.replies === 'on';
-    if (!mayStream || !deps.cluster.members.allSupport('piecewise-values'))
-      return building(call, args);
+    if (!mayStream) return building(call, args);
     const key = pooledCopy(argument(args, 1));
     return mapResult(streaming(call, args), (reply) =>
       reply instanceof SimpleString ? new StreamedReply(fetchParts(call, key, reply.text)) : reply,

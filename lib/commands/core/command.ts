@@ -7,7 +7,6 @@
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { mapResult } from '../../base/maybe-promise.ts';
 import { expiryTimeMs, toWallMs } from '../../base/runtime/expiry-time.ts';
-import type { Capability } from '../../cluster/leadership/capabilities.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import { ErrorReply } from '../../redis/resp/reply.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
@@ -179,8 +178,7 @@ export class CommandEntry implements CommandMetadata {
     this.notInScripts = row.flags.includes('noscript');
     this.sloppy = row.sloppy;
     this.#path = row.path ?? (this.#isReadOnly ? 'read' : 'change');
-    const { requires, handler = () => new ErrorReply(wrongArgumentCount(fullName)) } = row;
-    this.#handler = requires === undefined ? handler : requiring(requires, fullName, handler);
+    this.#handler = row.handler ?? (() => new ErrorReply(wrongArgumentCount(fullName)));
     this.#statistics = statistics;
   }
 
@@ -305,13 +303,6 @@ export class CommandEntry implements CommandMetadata {
   };
 
   readonly #onError = (error: unknown): Reply => this.#onReply(toErrorReply(error));
-}
-
-function requiring(capability: Capability, name: string, handler: Handler): Handler {
-  return (call, args) => {
-    call.deps.cluster.members.requireAll(capability, name.toUpperCase());
-    return handler(call, args);
-  };
 }
 
 function invokeHandler(

@@ -109,8 +109,7 @@ export interface ClusterDeps {
   ring(): Ring;
   /** Gathers the state of all members. */
   report(): MaybePromise<RingReport>;
-  /** Checks whether all members support a feature; see `cluster/leadership/capabilities.ts`. */
-  readonly members: Pick<RingView, 'active' | 'allSupport' | 'requireAll'>;
+  readonly members: Pick<RingView, 'active'>;
   /** True if the ring has more than one member. The value changes as nodes join and leave. */
   readonly isMultiNode: boolean;
   /** The slot map for cluster clients; the same object until it changes. */

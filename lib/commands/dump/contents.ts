@@ -4,7 +4,6 @@ import { encodeField, fieldExpiryOf, fieldValueOf } from '../../model/collection
 import { assignListPositions } from '../../model/collections/list-positions.ts';
 import type { Element } from '../../model/collections/pages/ordering.ts';
 import { decodeScore, encodeScore } from '../../model/collections/scores.ts';
-import { earliestExpiryOf } from '../../redis/rdb/expiring-hashes.ts';
 import type { StreamTrailer } from '../../redis/rdb/streams.ts';
 import type { RdbElements, RdbField } from '../../redis/rdb/value.ts';
 import {
@@ -120,8 +119,6 @@ export function fromRdbCollection(
   const kind = value.type;
   switch (value.type) {
     case 'hash':
-      if (earliestExpiryOf(value.fields) !== 0)
-        call.deps.cluster.members.requireAll('redis-8', 'Hash field expiry');
       return {
         kind,
         elements: value.fields.map(([name, text, atMs = 0]) => [name, encodeField(text, atMs)]),

@@ -36,7 +36,7 @@ import {
   parseInt64Argument,
 } from '../protocol/arguments.ts';
 import { atomicHandler, currentTransaction } from '../transactions/atomic-handler.ts';
-import { noCommonOwnerError, throwCrossShardError } from '../transactions/cross-shard.ts';
+import { throwCrossShardError } from '../transactions/cross-shard.ts';
 import { fromRdbCollection, toRdbCollection } from './contents.ts';
 
 export const restoreEvent: KeyEvent = { letter: 'g', name: 'restore' };
@@ -53,7 +53,7 @@ function withStringFallback(handler: Handler): Handler {
 
 function requireTransaction(call: CommandContext, key: Buffer): void {
   if (call.txn !== undefined) return;
-  throwCrossShardError(call, [{ db: call.session.db, key }], noCommonOwnerError('command'));
+  throwCrossShardError(call, [{ db: call.session.db, key }]);
 }
 
 const dump: Handler = (call, args) => {

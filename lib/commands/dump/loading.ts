@@ -102,8 +102,7 @@ async function loadSource(
     }
     return loader.stored;
   };
-  const splitsValues = deps.cluster.members.allSupport('piecewise-values');
-  return loadParts(() => readSource(deps, source, splitsValues));
+  return loadParts(() => readSource(deps, source, true));
 }
 
 export const loadCommand: Command = {

@@ -130,6 +130,5 @@ export const piecewiseDumpCommand: Command = {
   syntax: 'key cursor',
   overlaps: true,
   path: 'transaction',
-  requires: 'piecewise-values',
   handler: atomicOnFirstKey(dump),
 };

@@ -167,6 +167,5 @@ export const piecewiseRestoreCommand: Command = {
   syntax: 'key cursor serialized-value [END unix-time-milliseconds [REPLACE]]',
   overlaps: true,
   path: 'transaction',
-  requires: 'piecewise-values',
   handler: atomicOnFirstKey(restore),
 };

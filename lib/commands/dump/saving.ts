@@ -9,7 +9,6 @@ import { assert } from '../../base/assert.ts';
 import { RedisError } from '../../base/errors.ts';
 import { andThen } from '../../base/maybe-promise.ts';
 import { yieldToEventLoop } from '../../base/runtime/time-slicing.ts';
-import { dumpFooterBytes } from '../../redis/rdb/dump.ts';
 import { DumpFileWriter } from '../../redis/rdb/dump-file.ts';
 import { ErrorReply, ok, type Reply, SimpleString } from '../../redis/resp/reply.ts';
 import { maxScanPageKeys } from '../../replication/coordinator/common/coordinator.ts';
@@ -30,8 +29,6 @@ const maxBatchKeys = 100;
 const targetBatchBytes = 4 * 1024 * 1024;
 /** Number of bytes buffered before each disk write. */
 const chunkBytes = 256 * 1024;
-/** The reply of PEXPIRETIME for a missing key. */
-const missingKeyExpiry = -2;
 
 export type DumpScope = 'everything' | 'functions';
 
@@ -242,7 +239,6 @@ function groupByCoordinator(
 
 /** Reads the first piece of each key in one transaction. Keys deleted since the scan are omitted. */
 async function read(call: CommandContext, keys: readonly Buffer[]): Promise<readonly Piece[]> {
-  if (!call.deps.cluster.members.allSupport('piecewise-values')) return readWhole(call, keys);
   const replies = await exec(
     call,
     keys.map((key) => buildRequest('dyn.dump', key, finalCursor)),
@@ -258,22 +254,6 @@ async function exec(
   const replies = await commandOf(call, 'exec').run(call, []);
   if (!Array.isArray(replies)) throw toError(replies);
   return replies;
-}
-
-/** For a ring with members that lack DYN.DUMP. */
-async function readWhole(call: CommandContext, keys: readonly Buffer[]): Promise<readonly Piece[]> {
-  const replies = await exec(
-    call,
-    keys.flatMap((key) => [buildRequest('dump', key), buildRequest('pexpiretime', key)]),
-  );
-  return keys.flatMap((key, at) => {
-    const [dump, expireAtMs] = replies.slice(2 * at, 2 * at + 2);
-    if (dump === null || expireAtMs === missingKeyExpiry) return [];
-    if (!Buffer.isBuffer(dump)) throw toError(dump);
-    if (expireAtMs instanceof ErrorReply) throw toError(expireAtMs);
-    const bytes = dump.subarray(0, -dumpFooterBytes);
-    return [{ key, cursor: finalCursor, bytes, expireAtMs: Math.max(0, Number(expireAtMs)) }];
-  });
 }
 
 function commandOf({ commands }: CommandContext, name: string): CommandEntry {

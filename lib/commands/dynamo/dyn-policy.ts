@@ -5,7 +5,7 @@ import { MapReply } from '../../redis/resp/reply.ts';
 import type { Handler } from '../core/command.ts';
 import { OptionReader } from '../protocol/arguments.ts';
 
-export const dynPolicy: Handler = ({ coordinator, deps, session }, args) => {
+export const dynPolicy: Handler = ({ coordinator, session }, args) => {
   const options = new OptionReader(args, 1);
   let { strict, sloppyIncrements } = session;
   while (!options.done) {
@@ -13,9 +13,6 @@ export const dynPolicy: Handler = ({ coordinator, deps, session }, args) => {
     else if (options.take('sloppy-increments')) sloppyIncrements = parseOverride(options);
     else options.reject();
   }
-  // An older coordinator would ignore the setting.
-  if (strict !== undefined && strict !== session.strict && deps.cluster.isMultiNode)
-    deps.cluster.members.requireAll('sloppy-writes', 'DYN.POLICY');
   session.strict = strict;
   session.sloppyIncrements = sloppyIncrements;
   const defaults = coordinator.quorum(session.db);

@@ -19,7 +19,7 @@ import type { CommandContext } from '../core/command.ts';
 import { notifyKeyChanged, recordWriteForWait } from '../keyspace/key-effects.ts';
 import { type KeyEvent, keyEvents } from '../notifications/notifier.ts';
 import { currentTransaction } from '../transactions/atomic-handler.ts';
-import { noCommonOwnerError, throwCrossShardError } from '../transactions/cross-shard.ts';
+import { throwCrossShardError } from '../transactions/cross-shard.ts';
 import { anyKeyIsRemote, inDatabase } from '../transactions/key-operations.ts';
 
 export interface CopyRequest {
@@ -34,8 +34,7 @@ export interface CopyRequest {
 /** Returns false if `onlyIfAbsent` is set and the target exists. */
 export function copyElements(call: CommandContext, request: CopyRequest): MaybePromise<boolean> {
   const { txn } = call;
-  if (txn === undefined)
-    return throwCrossShardError(call, [request.from, request.to], noCommonOwnerError('command'));
+  if (txn === undefined) return throwCrossShardError(call, [request.from, request.to]);
   const { from, to, kind, expireAtMs, onlyIfAbsent, events } = request;
   const { coordinator } = txn;
   return andThen(coordinator.read(to.db, to.key), (existing) => {

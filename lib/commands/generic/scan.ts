@@ -77,7 +77,7 @@ function nextPageSize(txn: Transaction, count: number): number {
 
 /**
  * A cursor is a position divided by `scanCursorStep`, so that it fits into a 32-bit integer. Larger
- * values are raw positions, which 0.2.0 issues until it knows the capabilities of its peers.
+ * values are raw positions, which a client may have received from 0.2.0 before an upgrade.
  */
 function positionOf(cursor: bigint): bigint {
   return cursor < positionEnd / step ? cursor * step : cursor;

@@ -166,7 +166,6 @@ const onHash = {
   keys: firstArgumentKey,
   overlaps: true,
   path: 'transaction',
-  requires: 'redis-8',
 } as const;
 const write = { ...onHash, flags: ['write', 'fast'] } as const;
 const fields = 'FIELDS numfields field [field ...]';

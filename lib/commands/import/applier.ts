@@ -123,8 +123,7 @@ export class Applier {
 
   async *#read({ name }: TemporaryFile): AsyncGenerator<SourcePart> {
     const { deps } = this.#call;
-    const splitsValues = deps.cluster.members.allSupport('piecewise-values');
-    for await (const part of readSource(deps, { format: 'rdb', paths: [name] }, splitsValues)) {
+    for await (const part of readSource(deps, { format: 'rdb', paths: [name] }, true)) {
       if (this.#isCancelled) throw new ImportCancelled();
       yield part;
     }

@@ -90,7 +90,7 @@ export class ImportExchange {
   async #ask(member: number, body: Buffer): Promise<boolean> {
     const { ring, transport } = this.#peers;
     if (member === ring.self) return true;
-    if (ring.isDown(member) || !ring.supports(member, 'operator-tools')) return false;
+    if (ring.isDown(member)) return false;
     try {
       const id = ring.idOf(member);
       const reply = transport.call(id, importStateKind, body, timeoutMs);

@@ -134,7 +134,6 @@ export class LiveImport implements ImportDeps {
   follow({ host, port, ...options }: ImportRequest): Promise<'started' | 'unchanged'> {
     return this.#serialize(async () => {
       const { deps } = this.#call;
-      deps.cluster.members.requireAll('operator-tools', 'REPLICAOF');
       const answered = await this.#exchange.run();
       const before = this.#record;
       const { isActive, failure } = before;

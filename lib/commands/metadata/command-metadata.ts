@@ -3,7 +3,6 @@
  * these types; `command.ts` adds the handlers.
  */
 
-import type { Capability } from '../../cluster/leadership/capabilities.ts';
 import type { PointLookupMode } from '../../storage/replica/point-lookup.ts';
 import { isKeyword } from '../protocol/arguments.ts';
 
@@ -129,8 +128,6 @@ export interface CommandSpec {
    * it.
    */
   readonly mayReplicate?: true;
-  /** The command is refused until every member has this capability. */
-  readonly requires?: Capability;
   readonly group: CommandGroup;
   /** The Redis version that introduced the command, or the Redynamo version for an extension. */
   readonly since: string;

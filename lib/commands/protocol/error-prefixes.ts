@@ -41,10 +41,10 @@ export const errorPrefixes: readonly ErrorPrefix[] = [
   },
   {
     code: 'CROSSSLOT',
-    text: 'no node owns all keys of this script ...',
+    text: 'no reachable node owns all keys of this transaction or script ...',
     meaning:
-      'Occurs only during an upgrade: no node owns all the keys, and some members are too old for ' +
-      '[transactions across groups](../developing/transactions.md). Nothing was written.',
+      'A transaction needed keys with other owners while it could not run ' +
+      '[across groups](../developing/transactions.md). Nothing was written.',
   },
   {
     code: 'MISCONF',

@@ -10,7 +10,7 @@ import { helpSubcommand } from '../core/help.ts';
 import { argument, isKeyword, OptionReader } from '../protocol/arguments.ts';
 import { wrongSubcommand } from '../protocol/errors.ts';
 import { type CompiledLibrary, findLibraryByFunction } from '../script-cache/function-cache.ts';
-import { createCrossShardRejection, noCommonOwnerError } from '../transactions/cross-shard.ts';
+import { createCrossShardRejection } from '../transactions/cross-shard.ts';
 import {
   compileNewLibrary,
   deleteLibraries,
@@ -157,7 +157,7 @@ function fcallHandler(isReadOnly: boolean): Handler {
 const keysOf = (args: readonly Buffer[]): readonly Buffer[] =>
   parseScriptArguments(args, false, badCount).keys;
 
-const rejectCrossShard = createCrossShardRejection(keysOf, noCommonOwnerError('function'));
+const rejectCrossShard = createCrossShardRejection(keysOf);
 
 const common = { flags: ['noscript'], group: 'scripting', since: '7.0.0' } as const;
 const writeDefaults = { ...common, flags: ['noscript', 'write'] } as const;

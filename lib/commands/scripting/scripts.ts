@@ -12,7 +12,7 @@ import type { CommandMetadata } from '../metadata/command-metadata.ts';
 import { argument, isKeyword } from '../protocol/arguments.ts';
 import type { CachedScript } from '../script-cache/script-cache.ts';
 import { currentTransaction } from '../transactions/atomic-handler.ts';
-import { createCrossShardRejection, noCommonOwnerError } from '../transactions/cross-shard.ts';
+import { createCrossShardRejection } from '../transactions/cross-shard.ts';
 import { parseScriptArguments, runScript, scriptKillHandler } from './run-script.ts';
 import { createQueuedScriptHandler } from './script-queue.ts';
 
@@ -21,7 +21,7 @@ const noScript = 'NOSCRIPT No matching script. Please use EVAL.';
 const keysOf = (args: readonly Buffer[]): readonly Buffer[] =>
   parseScriptArguments(args, false).keys;
 
-const rejectCrossShard = createCrossShardRejection(keysOf, noCommonOwnerError('script'));
+const rejectCrossShard = createCrossShardRejection(keysOf);
 
 function evalHandler(isReadOnly: boolean): Handler {
   return (call, args) => {

@@ -149,7 +149,6 @@ export const waitAofCommand: Command = {
   flags: ['noscript', 'blocking'],
   group: 'generic',
   allowedFromPeers: true,
-  requires: 'redis-8',
   since: '7.2.0',
   summary: 'Wait until the writes of this connection have been synced to disk on enough nodes',
   syntax: 'numlocal numreplicas timeout',

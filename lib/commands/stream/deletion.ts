@@ -81,7 +81,6 @@ const row = {
   keys: firstArgumentKey,
   overlaps: true,
   path: 'transaction',
-  requires: 'redis-8',
   since: '8.2.0',
 } as const;
 const options = '[KEEPREF | DELREF | ACKED] IDS numids id [id ...]';

@@ -103,10 +103,11 @@ const xadd = streamWriteHandler(parseXadd, (stream, entry, { call, key, notify }
   const inputs = { last, nowMs, writer, writers, offset };
   const id = generateId(inputs);
   if (id <= last) throw new RedisError(idTooSmallError);
-  const hasOrigin = cluster.isMultiNode && cluster.members.allSupport('sloppy-writes');
-  stream.add(id, fields, hasOrigin ? originOf(stream, id, topId, inputs, isSloppy) : undefined);
-  // Without an origin, the entry never reaches a group that has already read a higher ID.
-  if (!hasOrigin && cluster.isMultiNode && stream.groupCount > 0) txn.failOnStall();
+  stream.add(
+    id,
+    fields,
+    cluster.isMultiNode ? originOf(stream, id, topId, inputs, isSloppy) : undefined,
+  );
   notify('xadd');
   if (trimming !== undefined && !isSloppy && trimStream(call, key, stream, trimming) > 0)
     notify('xtrim');

@@ -19,7 +19,7 @@
  * `removed` counts deleted and trimmed entries; adding the stream's length gives `entries-added`.
  * This format is persisted, so it may only be extended by appending or with new tags.
  *
- * Rings with the `sloppy-writes` capability also use these forms (docs/internals/streams.md):
+ * Rings also use these forms (docs/internals/streams.md):
  *
  *   0 | writer (2)              as for name 1, but only for that writer's sloppy removals
  *   2 | group                   as above | version 1 | start id | (writer (2) | after id | last id)*

@@ -10,7 +10,7 @@ import { readEach } from '../keyspace/fan-out.ts';
 import { keyEvents } from '../notifications/notifier.ts';
 import { argument } from '../protocol/arguments.ts';
 import { atomicHandler } from '../transactions/atomic-handler.ts';
-import { createCrossShardRejection, noCommonOwnerError } from '../transactions/cross-shard.ts';
+import { createCrossShardRejection } from '../transactions/cross-shard.ts';
 
 type Combine = (target: Buffer, source: Buffer) => void;
 
@@ -111,7 +111,7 @@ const bitop: Handler = (call, args) => {
 };
 
 const keysOf = (args: readonly Buffer[]): readonly Buffer[] => args.slice(2);
-const reject = createCrossShardRejection(keysOf, noCommonOwnerError('command'));
+const reject = createCrossShardRejection(keysOf);
 
 /**
  * Across shards, BITOP is a read followed by a separate write. It is rejected if the destination is

@@ -56,7 +56,6 @@ const onKey = {
   group: 'string',
   keys: firstArgumentKey,
   overlaps: true,
-  requires: 'redis-8',
   since: '8.4.0',
 } as const;
 

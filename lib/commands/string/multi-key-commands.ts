@@ -148,7 +148,6 @@ export const multiKeyStringCommands: readonly Command[] = [
     keyCountAt: 1,
     countedKeyStep: 2,
     group: 'string',
-    requires: 'redis-8',
     since: '8.4.0',
     summary: 'Set multiple keys to multiple values, with a shared expiration',
     syntax:

@@ -4,7 +4,7 @@ import type { TransactionTraits } from '../../replication/transactions/transacti
 import type { Command, Handler } from '../core/command.ts';
 import { firstKey } from '../protocol/arguments.ts';
 import { atomicHandler } from '../transactions/atomic-handler.ts';
-import { createCrossShardRejection, noCommonOwnerError } from '../transactions/cross-shard.ts';
+import { createCrossShardRejection } from '../transactions/cross-shard.ts';
 
 const traits: TransactionTraits = { declaresAllKeys: true, editsString: true };
 
@@ -12,7 +12,7 @@ type EditFields = Required<Pick<Command, 'handler' | 'path'>>;
 
 /** Returns the command table fields of an edit, whose first argument must be the key. */
 export function stringEdit(handler: Handler): EditFields {
-  const reject = createCrossShardRejection(firstKey, noCommonOwnerError('command'));
+  const reject = createCrossShardRejection(firstKey);
   const options = { traits, isForwardable: true };
   return { path: 'transaction', handler: atomicHandler(handler, firstKey, reject, options) };
 }

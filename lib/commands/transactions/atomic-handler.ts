@@ -22,11 +22,7 @@ import { copyArguments } from '../protocol/arguments.ts';
 import { RelayedResult, toErrorReply } from '../protocol/errors.ts';
 import type { Session } from '../session/session.ts';
 import { BlindWrites } from './blind-writes.ts';
-import {
-  createCrossShardRejection,
-  noCommonOwnerError,
-  requireAtomicityWaiver,
-} from './cross-shard.ts';
+import { createCrossShardRejection, requireAtomicityWaiver } from './cross-shard.ts';
 import { remoteKeyOf, runOnCoordinator } from './key-operations.ts';
 
 /**
@@ -265,7 +261,7 @@ export function atomicOnlyHandler(
   keysOf: (args: readonly Buffer[]) => readonly Buffer[],
   options: Pick<AtomicHandlerOptions, 'looksUp' | 'takesHandle'> = {},
 ): Handler {
-  const crossShard = createCrossShardRejection(keysOf, noCommonOwnerError('command'));
+  const crossShard = createCrossShardRejection(keysOf);
   return atomicHandler(handler, keysOf, crossShard, { ...options, isForwardable: true });
 }
 

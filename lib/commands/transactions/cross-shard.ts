@@ -1,7 +1,4 @@
-/**
- * Errors for commands whose keys must be updated atomically when no node can do so: too many owners
- * are down, or the keys have no common owner and some members predate cross-group transactions.
- */
+/** Errors for commands whose keys must be updated atomically while too many owners are down. */
 
 import { RedisError } from '../../base/errors.ts';
 import type { DatabaseKey } from '../../replication/transactions/transaction.ts';
@@ -24,31 +21,24 @@ const standaloneCommands: ReadonlySet<string> = new Set(
   ].flatMap((names) => names.split(' ')),
 );
 
-export function noCommonOwnerError(what: 'command' | 'function' | 'script'): string {
-  return `CROSSSLOT no node owns all keys of this ${what}: upgrade all members, or use a {hash tag}`;
-}
-
-/** Throws the appropriate error. `text` is used if the keys have no common owner. */
+/** Throws the error that says why no node can run the command. */
 export function throwCrossShardError(
   { deps, session }: CommandContext,
   keys: readonly DatabaseKey[],
-  text: string,
 ): never {
   const names = keys.map(({ key }) => key);
   const isRemote = typeof deps.keyspace.transactions.nodeFor(session.db, names) === 'object';
   if (session.contexts !== undefined && isRemote) throw new RedisError(contextTrackingError);
   const { transactions } = deps.keyspace;
-  if (transactions.haveCommonOwner(keys)) throw new RedisError(ownersDownError);
-  throw new RedisError(transactions.spansGroups ? noQuorumError : text);
+  throw new RedisError(transactions.haveCommonOwner(keys) ? ownersDownError : noQuorumError);
 }
 
 /**
- * Called when no node can run a transaction. Throws unless its commands may run key by key: during an
- * upgrade, or for availability outside strict mode.
+ * Called when no node can run a transaction. Throws unless its commands may run key by key, which
+ * they do for availability outside strict mode.
  */
 export function requireAtomicityWaiver(call: CommandContext, isWatching = false): void {
-  if (call.deps.keyspace.transactions.spansGroups && (isWatching || isStrictCall(call)))
-    throw new RedisError(noQuorumError);
+  if (isWatching || isStrictCall(call)) throw new RedisError(noQuorumError);
 }
 
 export function isStrictCall({ coordinator, policy, session }: CommandContext): boolean {
@@ -72,8 +62,7 @@ function lacksWriteQuorum(
   { entry, args }: QueuedCommand,
 ): boolean {
   const { transactions } = deps.keyspace;
-  if (!transactions.spansGroups || !entry.mayWrite || entry.pathOf(args) === 'overwrite')
-    return false;
+  if (!entry.mayWrite || entry.pathOf(args) === 'overwrite') return false;
   if (commandPolicy(coordinator, session, entry, args).sloppy !== 'nowhere') return false;
   return !transactions.haveQuorums(session.db, entry.keysOf(args), session);
 }
@@ -91,11 +80,10 @@ function anyKeyLacksLiveOwner(
 /** Creates a cross-shard fallback that always fails, for commands that cannot run key by key. */
 export function createCrossShardRejection(
   keysOf: (args: readonly Buffer[]) => readonly Buffer[],
-  text: string,
 ): Handler {
   return (call, args) => {
     const { db } = call.session;
     const keys = keysOf(args).map((key) => ({ db, key }));
-    return throwCrossShardError(call, keys, text);
+    return throwCrossShardError(call, keys);
   };
 }

@@ -91,7 +91,7 @@ export function writeAtomically(
   const bytes = args.reduce((sum, { length }) => sum + length, 0);
   if (bytes <= maxRingWriteBytes && isOneGroup(call, keys, access))
     return writeInRing(call, retainArguments(args), write);
-  return mustBeAtomic(call)
+  return isStrictCall(call)
     ? writeInRing(call, retainArguments(args), { ...write, traits: generalTraits })
     : write.handler(call, args);
 }
@@ -108,10 +108,6 @@ function isOneGroup(
   access: MultiKeyAccess,
 ): boolean {
   return keys.length <= maxTransactionKeys && access.isAvailableGroup(session.db, keys, session);
-}
-
-function mustBeAtomic(call: CommandContext): boolean {
-  return isStrictCall(call) && call.deps.keyspace.transactions.spansGroups;
 }
 
 function writeInRing(
@@ -226,7 +222,7 @@ export function readAtomically(
   const { deps, session } = call;
   const access = deps.cluster.isMultiNode && borrowedArgs.length > 2 && multiKeyAccessOf(call);
   const isGroup = access && isOneGroup(call, borrowedArgs.slice(1), access);
-  if (!access || !(isGroup || mustBeAtomic(call))) return read.handler(call, borrowedArgs);
+  if (!access || !(isGroup || isStrictCall(call))) return read.handler(call, borrowedArgs);
   const args = retainArguments(borrowedArgs);
   if (!isGroup) return readLocked(call, args, read);
   const keys = args.slice(1);
@@ -234,7 +230,7 @@ export function readAtomically(
     access.readGroup(session.db, keys, session.r, call.policy?.strict);
   const toReply = (result: AtomicReadResult): MaybePromise<Reply> => {
     if (typeof result === 'string')
-      return mustBeAtomic(call) ? readLocked(call, args, read) : read.handler(call, args);
+      return isStrictCall(call) ? readLocked(call, args, read) : read.handler(call, args);
     for (let at = 0; at < keys.length; at += 1) countLookup(call, argument(keys, at), result[at]);
     return read.toReply(call, result, keys);
   };

@@ -91,7 +91,7 @@ export class UsageExchange {
     const ring = this.#ring;
     const accesses = this.#outbox.get(member) ?? [];
     this.#outbox.delete(member);
-    if (ring.isDown(member) || !ring.supports(member, 'redis-8')) return;
+    if (ring.isDown(member)) return;
     const body = encodeUsageReport({ pressure: this.#own, accesses });
     const call = () => this.#transport.call(ring.idOf(member), evictionKinds.usage, body, repeatMs);
     runWithCallbacks(call, noop, noop);

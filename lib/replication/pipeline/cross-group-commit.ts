@@ -28,7 +28,7 @@ type Groups = readonly (readonly StagedRow[])[];
 
 /** Returns the rows by owners, or undefined if they can commit as one transaction of this node. */
 export function splitByGroup(
-  { consensus, ring }: CrossGroupCommitDeps,
+  { consensus }: CrossGroupCommitDeps,
   { request, rows }: ExecutedTransaction,
 ): Groups | undefined {
   const first = rows[0];
@@ -36,7 +36,7 @@ export function splitByGroup(
   const groupOf = ({ recordKey }: StagedRow): object => consensus.voters.of(recordKey.slot);
   if (rows.every((row) => groupOf(row) === groupOf(first) && !row.isRemote)) return undefined;
   // An overwrite may need a second round, which would wait for the locks held here.
-  if (request.access !== 'modify' || !ring.allSupport('cross-group')) return undefined;
+  if (request.access !== 'modify') return undefined;
   const groups = new Map<object, StagedRow[]>();
   for (const row of rows) {
     const group = groups.get(groupOf(row));

@@ -1,10 +1,9 @@
 /** One run of a transaction. It holds the results until the commit has succeeded or failed. */
 
-import { NotLoadedError, notLoaded, RedisError } from '../../base/errors.ts';
+import { NotLoadedError, notLoaded } from '../../base/errors.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import type { RecordStore, StagedRow } from '../../storage/replica/record-store.ts';
 import type { StagedRecord } from '../../storage/replica/staged-record.ts';
-import type { LeadershipView } from '../coordinator/common/deps.ts';
 import type { PoppedElements } from '../transactions/key-elements.ts';
 import type { UnackedPop } from '../transactions/transaction.ts';
 import type { TransactionAttempt } from '../transactions/transaction-attempt.ts';
@@ -14,7 +13,6 @@ import { TransactionRequest } from './transaction-request.ts';
 import type { WriteRequest } from './write-request.ts';
 
 export interface ExecutionContext {
-  readonly leadership: Pick<LeadershipView, 'stalledSince'>;
   /** Sends a request back to the lock stage. */
   relock(request: WriteRequest): void;
 }
@@ -30,7 +28,6 @@ export class ErrorResult {
 
 const none: readonly never[] = [];
 const noFlushes: ReadonlyMap<number, Timestamp> = new Map();
-const overtaken = 'UNCERTAIN this node stalled; the write may have been applied after later writes';
 
 export class Execution implements ExecutedTransaction {
   readonly request: WriteRequest;
@@ -86,7 +83,7 @@ export class Execution implements ExecutedTransaction {
     this.flushes = this.value instanceof ErrorResult ? noFlushes : view.flushes;
     this.popped = view.popped;
     this.read = this.#isReader() ? view.allStaged : view.stagedRecords;
-    if (txn.awaitsCommit || txn.failsOnStall) this.#txn = txn;
+    if (txn.awaitsCommit) this.#txn = txn;
   }
 
   /** Throws if the commit was refused, so that the caller can undo the changes. */
@@ -111,12 +108,6 @@ export class Execution implements ExecutedTransaction {
     const { request, pop } = this;
     if (this.#state === 'committing') {
       this.#state = 'committed';
-      return;
-    }
-    const failsOnStall =
-      this.#txn?.failsOnStall === true && !request.isSingleNode && !request.isOrdered;
-    if (failsOnStall && this.#context.leadership.stalledSince(request.arrivedAtMs)) {
-      request.fail(new RedisError(overtaken));
       return;
     }
     this.#txn?.committed();

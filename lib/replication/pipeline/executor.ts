@@ -83,7 +83,7 @@ export class Executor {
   ) {
     this.#deps = deps;
     this.#commit = commit;
-    this.#context = { leadership: deps.leadership, relock };
+    this.#context = { relock };
   }
 
   execute(records: LoadedRecords): void {

@@ -37,8 +37,8 @@ export interface LeaseSchedulerDeps {
 export const lockRetryMs = 20;
 
 const crossSlotMessage =
-  'CROSSSLOT no node owns all keys of this transaction or script; upgrade all members, or use ' +
-  'the same {hash tag} in their names';
+  'CROSSSLOT no reachable node owns all keys of this transaction or script; use the same ' +
+  '{hash tag} in their names';
 
 class QueuedRequest implements SlotQueueEntry {
   readonly request: WriteRequest;

@@ -350,7 +350,7 @@ class BatchLoad implements LeafCheckListener, RequestWait {
     const batch = this.#batch;
     const { beganAtMs, deferred, lease, requests, resumeAfter } = batch;
     if (!isSpeculative || !lease || !deferred || resumeAfter !== undefined) return false;
-    if (!ring.allSupport('cross-group') || ring.isDisputed) return false;
+    if (ring.isDisputed) return false;
     if (deferred.some(({ isOrdered }) => isOrdered !== batch.isOrdered)) return false;
     const isAlone = requests.length === 1;
     if (!isAlone && (batch.isOrdered || system.clock.monotonicMs() - beganAtMs > maxSharedLeaseMs))

@@ -71,10 +71,6 @@ export class NodeTransactions implements TransactionManager {
     return member === ring.self ? 'here' : { peer: ring.idOf(member) };
   }
 
-  get spansGroups(): boolean {
-    return this.#deps.ring.allSupport('cross-group');
-  }
-
   haveQuorums(db: number, keys: readonly Buffer[], { r, w }: QuorumOverrides): boolean {
     const recordKeys = keys.map((key) => this.#deps.locator.locate(db, key));
     return haveQuorums(this.#deps, { recordKeys, r, w });

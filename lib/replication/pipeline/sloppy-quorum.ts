@@ -33,7 +33,7 @@ export function mayBeSloppy(
   deps: SloppyQuorumDeps,
   { policy, recordKeys }: PolicyRequest,
 ): boolean {
-  if (policy.sloppy === 'nowhere' || !deps.ring.allSupport('sloppy-writes')) return false;
+  if (policy.sloppy === 'nowhere') return false;
   return !recordKeys.some(({ db }) => isStrict(deps, policy, db));
 }
 

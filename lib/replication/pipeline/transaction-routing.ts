@@ -49,9 +49,9 @@ export function chooseExecutor(
   );
 }
 
-/** True if some keys are not owned by every member, and transactions can reach them anyway. */
+/** True if some keys are not owned by every member. */
 export function hasRemoteKeys(ring: RingView): boolean {
-  return ring.active.length > ring.n && ring.allSupport('cross-group');
+  return ring.active.length > ring.n;
 }
 
 /** True if this node can run a cross-group transaction on the keys, which needs all their quorums. */

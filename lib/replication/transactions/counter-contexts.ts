@@ -25,7 +25,7 @@ export function watchCounterContexts(
   });
   const owner: CounterContext = {
     isFallback: false,
-    isEnabled: () => ring.allSupport('counters'),
+    isEnabled: () => true,
     outageAtMs: () => {
       if (leadership.stalledSince(outage.monotonicMs)) outage = now();
       return outage.wallMs;

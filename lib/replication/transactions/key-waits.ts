@@ -191,11 +191,6 @@ export class KeyWaits {
     // After a process pause, thousands of registrations may have ended. `#tick` paces their renewal.
     if (this.#deps.leadership.stalledSince(subscription.joinedAtMs)) return emptyBytes;
     if (step.kind === 'end') this.#onEnded(subscription, step.count, step.changedAtMs);
-    else {
-      // Version 0.2.0 keeps the registration, but sends no further wakeup until it is renewed.
-      this.#leave(subscription);
-      this.#onEnded(subscription, 0, Number.NEGATIVE_INFINITY);
-    }
     return emptyBytes;
   }
 
@@ -286,15 +281,11 @@ export class KeyWaits {
       finish(true);
       return;
     }
-    // Version 0.2.0 recognizes the queues of consumer groups by their prefix.
-    const privateQueue = `${queue ?? ''} ${ring.idOf(ring.self)}:${number}`;
     const lifetimeMs = lifetimeIntervals * intervalMs;
     const body = encodeWaitJoin({
-      kind: 'standing',
       number,
       recordKey,
       queue,
-      privateQueue,
       clockMs,
       lifetimeMs,
     });

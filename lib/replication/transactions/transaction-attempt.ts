@@ -27,7 +27,6 @@ export class TransactionAttempt implements Transaction {
    * transaction fails.
    */
   failure: unknown;
-  failsOnStall = false;
   isSloppy = false;
   /** The last command started before the run became speculative, and its step number. */
   lastValidCommand: StepCommand = noStepCommand;
@@ -181,10 +180,6 @@ export class TransactionAttempt implements Transaction {
   rollBack(mark: number, commitCallbackCount: number): void {
     this.view.revert(mark);
     this.#committed?.splice(commitCallbackCount);
-  }
-
-  failOnStall(): void {
-    this.failsOnStall = true;
   }
 
   onCommit(run: () => void): void {

@@ -116,12 +116,6 @@ export interface Transaction {
    * database, the whole transaction fails.
    */
   attempt<T>(run: () => T): T;
-  /**
-   * Declares that the writes are invalid if applied after later writes to their keys. The
-   * transaction then fails with `-UNCERTAIN` if this node stalls before replication completes,
-   * since another node may have coordinated in the meantime.
-   */
-  failOnStall(): void;
   /** Registers a callback to run after the commit. */
   onCommit(run: () => void): void;
 }
@@ -244,8 +238,6 @@ export interface TransactionOptions<T = unknown> {
 export interface TransactionManager {
   /** Returns the node that would update these keys atomically, or `cross-shard` if none can now. */
   nodeFor(db: number, keys: readonly Buffer[], policy?: QuorumPolicy): KeysCoordinator;
-  /** True if the keys need no common owner, because all members support cross-group transactions. */
-  readonly spansGroups: boolean;
   /** True if enough owners of each key are up to read and write it. */
   haveQuorums(db: number, keys: readonly Buffer[], quorums: QuorumOverrides): boolean;
   /** True if some node, up or down, owns all the keys. */

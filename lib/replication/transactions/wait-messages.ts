@@ -1,24 +1,15 @@
 /**
- * Wire format of the messages about blocked clients. `number` identifies a registration on the
- * clients' node.
+ * Wire format of the messages about blocked clients. A node registers once for all its clients that
+ * wait in one queue of a key. `number` identifies the registration on that node.
  *
- *   join    number varint | milliseconds waited so far, varint | key | queue name, if any
- *   wake    number varint | key
- *   leave   number varint | u8 1 if the client popped an element of the key | key
- *
- * These forms register a single client, as version 0.2.0 does. A standing registration, which covers
- * all clients of a node, extends them:
- *
- *   join    number varint | 0 | key | private queue name | u8 version 1 | sender's clock, varint
+ *   join    number varint | 0 | key | unused name | u8 version 1 | sender's clock, varint
  *           | lifetime in milliseconds, varint | queue name, if any
  *   wake    number varint | key | u8 1 (offer) | count varint
  *             reply: the milliseconds that each offered client has waited, as varints
  *           number varint | key | u8 2 (wake) | count varint
  *             reply: the number of unused wakeups, varint
  *           number varint | key | u8 3 (end) | count varint | receiver's clock at the change, varint
- *
- * Version 0.2.0 ignores everything after the private queue name. Because no other registration uses
- * that name, it answers the next change to the key with a plain `wake`.
+ *   leave   number varint | 0 | key
  *
  * The key is a storage key. Keys and queue names are length-prefixed.
  */
@@ -28,61 +19,49 @@ import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { type RecordKey, readRecordKey } from '../../storage/records/record-key.ts';
 
 const initialBufferBytes = 64;
-const standingVersion = 1;
+const joinVersion = 1;
 
 interface Addressed {
   readonly number: number;
   readonly recordKey: RecordKey;
 }
 
-export interface SingleClientJoin extends Addressed {
-  readonly kind: 'single';
+export interface WaitJoin extends Addressed {
   /** The name of the wait queue; see `WaitRegistration`. */
   readonly queue: string | undefined;
-  readonly ageMs: number;
-}
-
-export interface StandingJoin extends Addressed {
-  readonly kind: 'standing';
-  readonly queue: string | undefined;
-  /** The queue that a coordinator on version 0.2.0 uses. */
-  readonly privateQueue: string;
   /** The sender's monotonic clock. */
   readonly clockMs: number;
   readonly lifetimeMs: number;
 }
 
-export function encodeWaitJoin(join: StandingJoin): Buffer {
-  const { number, recordKey, queue, privateQueue, clockMs, lifetimeMs } = join;
+export function encodeWaitJoin(join: WaitJoin): Buffer {
+  const { number, recordKey, queue, clockMs, lifetimeMs } = join;
   const writer = new ByteWriter(initialBufferBytes).varint(number).varint(0);
-  writer.lengthPrefixed(recordKey.storageKey).lengthPrefixed(fromMapKey(privateQueue));
-  writer.byte(standingVersion).varint(Math.floor(clockMs)).varint(Math.floor(lifetimeMs));
+  writer.lengthPrefixed(recordKey.storageKey).varint(0);
+  writer.byte(joinVersion).varint(Math.floor(clockMs)).varint(Math.floor(lifetimeMs));
   return (queue === undefined ? writer : writer.lengthPrefixed(fromMapKey(queue))).finish();
 }
 
-export function decodeWaitJoin(body: Buffer): SingleClientJoin | StandingJoin {
+export function decodeWaitJoin(body: Buffer): WaitJoin {
   const reader = new ByteReader('a blocked client registration', body);
   const readName = (): string | undefined =>
     reader.isAtEnd ? undefined : mapKey(reader.bytes(reader.varint()));
   const number = reader.varint();
-  const ageMs = reader.varint();
+  reader.varint();
   const recordKey = readRecordKey(reader);
-  const name = readName();
-  if (name === undefined || reader.isAtEnd)
-    return { kind: 'single', number, recordKey, queue: name, ageMs };
+  readName();
   const version = reader.byte();
-  if (version !== standingVersion)
+  if (version !== joinVersion)
     throw new CodecError(`a blocked client registration has the unknown version ${version}`);
   const clockMs = reader.varint();
   const lifetimeMs = reader.varint();
   const queue = readName();
   reader.expectEnd();
-  return { kind: 'standing', number, recordKey, queue, privateQueue: name, clockMs, lifetimeMs };
+  return { number, recordKey, queue, clockMs, lifetimeMs };
 }
 
 /** The steps correspond to the methods of `WaitRegistration`. */
 export type WakeupStep =
-  | { readonly kind: 'plain' }
   | { readonly kind: 'offer' | 'wake'; readonly count: number }
   | { readonly kind: 'end'; readonly count: number; readonly changedAtMs: number };
 
@@ -95,7 +74,7 @@ const stepCodes = { offer: 1, wake: 2, end: 3 } as const;
 export function encodeWakeup({ number, recordKey, step }: Wakeup): Buffer {
   const writer = new ByteWriter(initialBufferBytes).varint(number);
   writer.lengthPrefixed(recordKey.storageKey);
-  if (step.kind !== 'plain') writer.byte(stepCodes[step.kind]).varint(step.count);
+  writer.byte(stepCodes[step.kind]).varint(step.count);
   if (step.kind === 'end') writer.varint(Math.max(0, Math.floor(step.changedAtMs)));
   return writer.finish();
 }
@@ -112,7 +91,6 @@ export function decodeWakeup(body: Buffer): Wakeup {
 }
 
 function readStep(reader: ByteReader): WakeupStep {
-  if (reader.isAtEnd) return { kind: 'plain' };
   const code = reader.byte();
   const count = reader.varint();
   if (code === stepCodes.offer) return { kind: 'offer', count };
@@ -139,9 +117,9 @@ export function encodeWaitLeave(number: number, { storageKey }: RecordKey): Buff
   return writer.lengthPrefixed(storageKey).finish();
 }
 
-export function decodeWaitLeave(body: Buffer): Addressed & { readonly hasPopped: boolean } {
+export function decodeWaitLeave(body: Buffer): Addressed {
   const reader = new ByteReader('a blocked client cancellation', body);
   const number = reader.varint();
-  const hasPopped = reader.byte() === 1;
-  return { number, hasPopped, recordKey: readRecordKey(reader) };
+  reader.byte();
+  return { number, recordKey: readRecordKey(reader) };
 }

@@ -1,7 +1,7 @@
 /** Handles the peer messages about blocked clients, and represents other nodes in the wait queues. */
 
 import { emptyBytes, ownedCopy } from '../../base/bytes.ts';
-import { Deferred, type MaybePromise, noop } from '../../base/maybe-promise.ts';
+import { type Deferred, noop } from '../../base/maybe-promise.ts';
 import type { Timer } from '../../base/runtime/interfaces.ts';
 import { PeerError, type PeerId } from '../../cluster/transport/transport.ts';
 import type { PeerCallDeps } from '../coordinator/common/deps.ts';
@@ -13,8 +13,7 @@ import {
   decodeWakeup,
   decodeWakeupReply,
   encodeWakeup,
-  type SingleClientJoin,
-  type StandingJoin,
+  type WaitJoin,
   type Wakeup,
   type WakeupStep,
 } from './wait-messages.ts';
@@ -23,15 +22,11 @@ import type { WaitQueues, WaitRegistration } from './wait-queues.ts';
 /** A lost message is resent after this delay, which doubles up to the maximum. */
 const firstResendMs = 100;
 const maxResendMs = 800;
-/** Time for which the wakeup of a single client is resent before the next client gets it. */
-const singleWakeupMs = 300;
 
 export class WaitService {
   readonly #deps: PeerCallDeps;
   readonly #waits: Pick<KeyWaits, 'handleWakeup'>;
   readonly #queues: WaitQueues;
-  /** The clients of members on version 0.2.0, by registration id and key id. */
-  readonly #singleClients = new Map<string, SingleClient>();
   readonly #resends = new Set<Timer>();
   #isStopped = false;
 
@@ -48,18 +43,15 @@ export class WaitService {
       checkAllowed(from);
       const join = decodeWaitJoin(ownedCopy(body));
       if (this.#isStopped) return emptyBytes;
-      if (join.kind === 'single') this.#joinSingle(from, join);
-      else this.#queues.join(join.recordKey.id, this.#standingRegistration(from, join));
+      this.#queues.join(join.recordKey.id, this.#register(from, join));
       return emptyBytes;
     });
     transport.handle(transactionKinds.wake, ({ from, body }) =>
       this.#waits.handleWakeup(from, decodeWakeup(ownedCopy(body))),
     );
     transport.handle(transactionKinds.leave, ({ from, body }) => {
-      const { number, hasPopped, recordKey } = decodeWaitLeave(ownedCopy(body));
-      const id = registrationId(from, number);
-      this.#queues.leave(recordKey.id, id);
-      this.#singleClients.get(`${id} ${recordKey.id}`)?.leave(hasPopped);
+      const { number, recordKey } = decodeWaitLeave(ownedCopy(body));
+      this.#queues.leave(recordKey.id, registrationId(from, number));
       return emptyBytes;
     });
   }
@@ -71,16 +63,8 @@ export class WaitService {
     this.#queues.stop();
   }
 
-  /**
-   * Standing registrations remain until they expire, because their node may not notice that it was
-   * marked down.
-   */
-  peerDown(member: PeerId): void {
-    for (const [name, client] of this.#singleClients)
-      if (name.startsWith(`${member}:`)) client.leave(false);
-  }
-
-  #standingRegistration(from: PeerId, join: StandingJoin): WaitRegistration {
+  /** A registration lasts until it expires, because its node may not notice that it was marked down. */
+  #register(from: PeerId, join: WaitJoin): WaitRegistration {
     const { ring, system } = this.#deps;
     const { number, recordKey, queue, clockMs, lifetimeMs } = join;
     const joinedAtMs = system.clock.monotonicMs();
@@ -103,46 +87,17 @@ export class WaitService {
       end: (count, atMs) => {
         // This is a lower bound, because the join message took time to arrive.
         const step = { kind: 'end', count, changedAtMs: clockMs + atMs - joinedAtMs } as const;
-        this.#deliver(from, { number, recordKey, step }, expiresAtMs, noop);
+        this.#deliver(from, { number, recordKey, step }, expiresAtMs);
       },
     };
   }
 
-  #joinSingle(from: PeerId, { number, recordKey, queue, ageMs }: SingleClientJoin): void {
-    const { clock } = this.#deps.system;
-    const id = registrationId(from, number);
-    const name = `${id} ${recordKey.id}`;
-    const wakeup = { number, recordKey, step: { kind: 'plain' } } as const;
-    const known = this.#singleClients.get(name);
-    if (known !== undefined && known.queue !== queue) known.leave(false);
-    const client: SingleClient =
-      this.#singleClients.get(name) ??
-      new SingleClient(id, queue, {
-        enqueue: () => {
-          if (!this.#isStopped) this.#queues.join(recordKey.id, client);
-        },
-        remove: () => {
-          this.#singleClients.delete(name);
-          this.#queues.leave(recordKey.id, id);
-        },
-        notify: () =>
-          this.#deliver(from, wakeup, clock.monotonicMs() + singleWakeupMs, () =>
-            client.leave(false),
-          ),
-      });
-    this.#singleClients.set(name, client);
-    client.join(clock.monotonicMs() - ageMs);
-  }
-
-  /** Resends the message until it is acknowledged, or calls `onLost` after `untilMs`. */
-  #deliver(to: PeerId, wakeup: Wakeup, untilMs: number, onLost: () => void): void {
+  /** Resends the message until it is acknowledged, or until `untilMs`. */
+  #deliver(to: PeerId, wakeup: Wakeup, untilMs: number): void {
     const { clock, timers } = this.#deps.system;
     const send = (delayMs: number): void =>
       this.#send(to, wakeup).listen(noop, () => {
-        if (this.#isStopped || clock.monotonicMs() >= untilMs) {
-          onLost();
-          return;
-        }
+        if (this.#isStopped || clock.monotonicMs() >= untilMs) return;
         const timer = timers.after(delayMs, () => {
           this.#resends.delete(timer);
           send(Math.min(2 * delayMs, maxResendMs));
@@ -160,75 +115,4 @@ export class WaitService {
 
 function registrationId(from: PeerId, number: number): string {
   return `${from}:${number}`;
-}
-
-interface SingleClientActions {
-  enqueue(): void;
-  remove(): void;
-  notify(): void;
-}
-
-/**
- * A client of a member on version 0.2.0, which registers each client separately. After a wakeup, the
- * client runs its command and then either leaves or joins again. It does not read the key after
- * joining again, so it stays in its queue throughout.
- */
-class SingleClient implements WaitRegistration {
-  readonly id: string;
-  readonly queue: string | undefined;
-  readonly expiresAtMs = Number.POSITIVE_INFINITY;
-  readonly #actions: SingleClientActions;
-  #sinceMs = 0;
-  /** Set while the client is awake. Resolves with the number of unused wakeups. */
-  #outcome: Deferred<number> | undefined;
-  /** True if the key has changed since the client was woken. */
-  #isOwed = false;
-  #hasLeft = false;
-
-  constructor(id: string, queue: string | undefined, actions: SingleClientActions) {
-    this.id = id;
-    this.queue = queue;
-    this.#actions = actions;
-  }
-
-  join(sinceMs: number): void {
-    const isOwed = this.#isOwed;
-    this.#sinceMs = sinceMs;
-    this.#actions.enqueue();
-    this.#finishWakeup(0);
-    if (isOwed) void this.wake();
-  }
-
-  leave(hasPopped: boolean): void {
-    if (this.#hasLeft) return;
-    this.#hasLeft = true;
-    this.#actions.remove();
-    this.#finishWakeup(hasPopped ? 0 : 1);
-  }
-
-  offer(): readonly number[] {
-    return this.#outcome === undefined ? [this.#sinceMs] : [];
-  }
-
-  wake(): MaybePromise<number> {
-    if (this.#outcome !== undefined) return 1;
-    const outcome = new Deferred<number>();
-    this.#outcome = outcome;
-    this.#actions.notify();
-    return outcome;
-  }
-
-  end(): void {
-    if (this.#hasLeft) return;
-    this.#actions.enqueue();
-    this.#isOwed = this.#outcome !== undefined;
-    void this.wake();
-  }
-
-  #finishWakeup(unused: number): void {
-    const outcome = this.#outcome;
-    this.#outcome = undefined;
-    this.#isOwed = false;
-    outcome?.resolve(unused);
-  }
 }

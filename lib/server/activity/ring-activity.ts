@@ -4,7 +4,6 @@ import { emptyBytes } from '../../base/bytes.ts';
 import { peerErrorTexts } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { andThen } from '../../base/maybe-promise.ts';
-import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import { isTransientError, type Transport } from '../../cluster/transport/transport.ts';
 import type { MemberView, Ring } from '../../commands/core/deps.ts';
@@ -20,7 +19,7 @@ import {
 import { localTraffic, summarizeSlowLog } from './local-activity.ts';
 import { activityKinds } from './peer-kinds.ts';
 
-/** By member ID. The value is undefined if the member did not reply or runs an older release. */
+/** By member ID. The value is undefined if the member did not reply. */
 export type MemberReplies<T> = ReadonlyMap<string, T | undefined>;
 
 export interface RingActivity {
@@ -32,7 +31,6 @@ interface RingActivityDeps {
   readonly transport: Transport;
   readonly topology: Topology;
   readonly coordination: {
-    readonly members: Pick<RingView, 'supports' | 'numberOf'>;
     ring(): Ring;
   };
 }
@@ -74,9 +72,7 @@ function registerQuery<T>(
   });
   const ask = async ({ id, state }: MemberView): Promise<T | undefined> => {
     if (id === topology.selfId) return readLocal();
-    const { members } = coordination;
-    const isSupported = members.supports(members.numberOf(id) ?? -1, 'operator-tools');
-    if (state === 'down' || !isSupported) return undefined;
+    if (state === 'down') return undefined;
     try {
       return await andThen(transport.call(id, kind, emptyBytes, timeoutMs), decode);
     } catch (error) {

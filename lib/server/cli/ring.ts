@@ -182,7 +182,7 @@ async function reweigh(
 
 async function openRing(tool: Tool): Promise<RingSession> {
   const connection = await tool.connect();
-  const report = await fetchReport(tool, connection);
+  const report = await fetchReport(connection);
   if (report.detachedReason !== '') throw new ToolError(report.detachedReason);
   return { connection, report };
 }
@@ -272,7 +272,7 @@ async function joinReplacement(
   const { user, password } = url.password === undefined ? tool.endpoint : url;
   const tls = tool.endpoint.tls ?? url.tls;
   const connection = await tool.connect({ ...url, user, password, tls });
-  if ((await fetchReport(tool, connection)).nodes.length > 1) {
+  if ((await fetchReport(connection)).nodes.length > 1) {
     throw new ToolError(`${connection.address} is already a member of a ring`);
   }
   const question = `Replace ${dead.name} with ${connection.address}? The data of ${dead.name} can never be used again.`;

@@ -36,7 +36,7 @@ export const statusCommands: ToolCommand = (program, action) => {
 };
 
 async function status(tool: Tool): Promise<ToolResult> {
-  const report = await fetchReport(tool, await tool.connect());
+  const report = await fetchReport(await tool.connect());
   const verdict = judgeHealth(report);
   const table =
     report.detachedReason === '' ? [...formatNodes(report, tool.endpoint.host), ''] : [];
@@ -44,7 +44,7 @@ async function status(tool: Tool): Promise<ToolResult> {
 }
 
 async function health(tool: Tool): Promise<ToolResult> {
-  const report = await fetchReport(tool, await tool.connect());
+  const report = await fetchReport(await tool.connect());
   const verdict = judgeHealth(report);
   const omitted = verdict.problems.filter((problem) => !verdict.summary.includes(problem));
   const outcomes = { healthy: 'ok', degraded: 'failed', unavailable: 'unavailable' } as const;

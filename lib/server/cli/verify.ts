@@ -187,7 +187,7 @@ async function* scanRing(
 ): AsyncGenerator<Buffer[]> {
   yield* scan(ring);
   if (!isClusterMode || db !== 0) return;
-  const { nodes, reporterId } = await fetchReport(tool, ring);
+  const { nodes, reporterId } = await fetchReport(ring);
   for (const { id, state, host, port } of nodes) {
     if (id === reporterId || state === 'down') continue;
     yield* scan(await tool.connect({ ...tool.endpoint, host, port, path: undefined }));

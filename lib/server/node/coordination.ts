@@ -304,8 +304,9 @@ export class Coordination {
     ];
     logRingSizeWarnings(this.#components);
     await this.#waitForPeers();
-    const refusal = startupRefusal(this.#components.ring, this.#deps.connector);
+    const refusal = startupRefusal(this.#components, this.#deps.connector);
     if (refusal !== undefined) throw new IdentityError(refusal);
+    this.#components.capabilities.markUpgraded();
     this.#movement.markDiskChecked();
     this.#time.initialize();
     this.#time.synchronize();
@@ -430,7 +431,7 @@ export class Coordination {
         const isAlone = ring.others.every((member) => ring.isDown(member));
         pollsLeft -= 1;
         const hasTimedOut = system.clock.monotonicMs() >= endAtMs && (!isAlone || pollsLeft < 0);
-        const isRefused = startupRefusal(ring, this.#deps.connector) !== undefined;
+        const isRefused = startupRefusal(this.#components, this.#deps.connector) !== undefined;
         if ((isComplete && this.#time.isKnown) || hasTimedOut || isRefused) resolve();
         else system.timers.after(pollIntervalMs, poll);
       };

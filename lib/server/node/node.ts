@@ -9,7 +9,7 @@ import { Deferred, noop, runWithCallbacks } from '../../base/maybe-promise.ts';
 import { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import { WaitTracker } from '../../base/runtime/wait-tracker.ts';
-import { hasCapability, loadCommonCapabilities } from '../../cluster/leadership/capabilities.ts';
+import { loadCommonCapabilities, mayHaveChunks } from '../../cluster/leadership/capabilities.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { MemberAddresses } from '../../cluster/membership/addresses.ts';
 import { IdentityError } from '../../cluster/membership/identity.ts';
@@ -223,7 +223,7 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
     treeFiles,
     trees,
     store.sums,
-    hasCapability(await loadCommonCapabilities(store), 'chunks'),
+    mayHaveChunks(await loadCommonCapabilities(store)),
   );
 
   const replica = new Replica(store, system, clock, {
@@ -279,7 +279,7 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
     election,
     backups,
     reporter,
-    converter: new RowConverter(localComponents, coordination.members),
+    converter: new RowConverter(localComponents),
     memory: new MemoryLimit({
       ...localComponents,
       ring: coordination.members,
@@ -330,7 +330,6 @@ async function start(
   background.start();
   sweeper.start(await loadReclaimedTimestamps(store, databases));
   hints.start();
-  components.converter.start();
   await coordination.start(
     {
       runCommands: (...request) => dispatch.runForwarded(...request),
@@ -338,6 +337,8 @@ async function start(
     },
     dispatch,
   );
+  // A node that has refused to start must leave its data readable by the previous release.
+  components.converter.start();
   startMemoryLimit(components, dispatch.backgroundContext('eviction'));
   components.backups?.start((id) => backupChunks(dispatch.backgroundContext('backup'), id));
   await components.imports?.start(dispatch.backgroundContext('import'));

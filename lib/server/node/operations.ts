@@ -203,10 +203,9 @@ export class Operations {
     this.#isSingleNode = this.#options.topology.isSingleNode;
   }
 
-  /** Ends the leases and blocked waits associated with a member that has gone down. */
+  /** Ends the leases of a member that has gone down. */
   peerDown(id: PeerId): void {
     this.#transactionService.peerDown(id);
-    this.#waitService.peerDown(id);
   }
 
   #createCoordinator(reads: DigestReads, origin: 'client' | 'nested'): Coordinator {

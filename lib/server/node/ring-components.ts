@@ -54,6 +54,7 @@ import type { DatabaseCount } from './database-count.ts';
 import { minWriteQuorum, watchOperationSettings } from './ring-settings.ts';
 
 export interface RingComponents extends ReplicationComponents {
+  readonly capabilities: MemberCapabilities;
   readonly membership: Membership;
   readonly leadership: Leadership;
   readonly terms: MemberTerms;
@@ -121,7 +122,6 @@ export async function createRingComponents(
     onPing: (member, body, sentAfterMs) => late.pings?.receive(member, body, sentAfterMs),
     numberOf: (id) => late.ring?.numberOf(id),
     onDiskRollback: () => hooks.onDiskRollback(),
-    usesNewFormats: () => capabilities.usesNewFormats,
     onStateChange: () => late.ring?.notifyChange(),
   });
   const terms = new MemberTerms(system.clock);
@@ -190,7 +190,7 @@ export async function createRingComponents(
     },
   });
   late.components = assembleComponents(deps, {
-    ...{ ...members, terms, leadership, lastMessages, damage, sloppyWrites },
+    ...{ ...members, capabilities, terms, leadership, lastMessages, damage, sloppyWrites },
     ...{ inFlight, forwardedTransactions, decisions: writes, retirement, acceptorStore },
   });
   return late.components;
@@ -252,6 +252,7 @@ type CreatedComponents = Pick<
   RingComponents,
   | ('decisions' | 'lastMessages' | 'membership' | 'retirement' | 'ring' | 'forwardedTransactions')
   | ('acceptorStore' | 'damage' | 'sloppyWrites' | 'leadership' | 'terms' | 'inFlight')
+  | 'capabilities'
 >;
 
 function assembleComponents(deps: RingComponentsDeps, created: CreatedComponents): RingComponents {

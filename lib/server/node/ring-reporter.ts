@@ -40,8 +40,7 @@ interface RingReporterDeps {
   readonly imports: ImportDeps | undefined;
 }
 
-/** `outdated` stands for a live member that does not know the request. */
-type Answer = NodeVitals | 'silent' | 'outdated';
+type Answer = NodeVitals | 'silent';
 
 const replyTimeoutMs = 2000;
 const sizeTimeoutMs = 500;
@@ -89,12 +88,7 @@ export class RingReporter {
   async #ask(id: PeerId): Promise<Answer> {
     const { topology, transport, coordination } = this.#deps;
     if (id === topology.selfId) return this.#localVitals();
-    const { members, membership } = coordination;
-    const status = membership.status(id);
-    if (status === 'down') return 'silent';
-    if (!members.supports(members.numberOf(id) ?? -1, 'operator-tools')) {
-      return status === 'up' ? 'outdated' : 'silent';
-    }
+    if (coordination.membership.status(id) === 'down') return 'silent';
     try {
       return await transport
         .call(id, statusKinds.vitals, emptyBytes, replyTimeoutMs)

@@ -1,11 +1,7 @@
-/**
- * Drives the conversion of small collections to inline rows (storage/engine/inline). Earlier releases
- * cannot read those, so it waits until the ring can no longer be rolled back.
- */
+/** Drives the conversion of small collections to inline rows (storage/engine/inline). */
 import { StoreError } from '../../base/errors.ts';
 import type { BackgroundThrottle } from '../../base/runtime/admission-controller.ts';
 import type { System, Timer } from '../../base/runtime/interfaces.ts';
-import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { Storage } from '../../storage/engine/storage.ts';
 import type { Store } from '../../storage/engine/store.ts';
 
@@ -20,13 +16,11 @@ interface RowConverterDeps {
 
 export class RowConverter {
   readonly #deps: RowConverterDeps;
-  readonly #members: RingView;
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
 
-  constructor(deps: RowConverterDeps, members: RingView) {
+  constructor(deps: RowConverterDeps) {
     this.#deps = deps;
-    this.#members = members;
   }
 
   start(): void {
@@ -59,6 +53,6 @@ export class RowConverter {
   #mayConvert(): boolean {
     const { space, state } = this.#deps.store;
     if (this.#timer === undefined || state === 'checking' || state === 'fenced') return false;
-    return !space.isNearlyFull && this.#members.allSupport('version-0.3');
+    return !space.isNearlyFull;
   }
 }

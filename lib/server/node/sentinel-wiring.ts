@@ -42,7 +42,6 @@ export function createMasterElection(components: Components): MasterElection | u
     members: () => coordination.slotMaps.current().members,
     isMember: (id) => topology.isKnown(id),
     isUp: (id) => coordination.membership.status(id) !== 'down',
-    isSupportedBy: (id) => ring.supports(ring.numberOf(id) ?? -1, 'operator-tools'),
     canServe: () => condition(components) === 'serving',
   });
   ring.onChange(() => election.update());

@@ -103,7 +103,6 @@ export class RingUsers implements UserUpdater {
   }
 
   async #update(caller: Session, plan: () => readonly UserUpdate[]): Promise<void> {
-    this.#ring.requireAll('operator-tools', 'a change to ring-wide users');
     this.#requireQuorum(await this.#exchangeWithAll('compare'));
     this.#replica.update(plan(), caller);
     if (this.#isMajority(await this.#exchangeWithAll('push'), ['saved'])) return;
@@ -146,14 +145,7 @@ export class RingUsers implements UserUpdater {
   async #exchangeWith(member: number, mode: 'compare' | 'push'): Promise<ExchangeResult> {
     const ring = this.#ring;
     if (member === ring.self) return (await this.#replica.save()) ? 'saved' : 'unsaved';
-    const result = await exchangeUsers(
-      this.#deps.transport,
-      this.#replica,
-      ring.idOf(member),
-      mode,
-    );
-    const isOutdated = ring.status(member) === 'up' && !ring.supports(member, 'operator-tools');
-    return result === 'failed' && isOutdated ? 'off' : result;
+    return exchangeUsers(this.#deps.transport, this.#replica, ring.idOf(member), mode);
   }
 }
 

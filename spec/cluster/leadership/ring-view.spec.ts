@@ -215,26 +215,22 @@ describe('RingView', () => {
     expect(view.status(view.self)).to.equal('up');
   });
 
-  it('requires a capability on all active members and names the ones that lack it', () => {
+  it('supports a capability only if all active members have it', () => {
     const [one, two] = view.others as readonly [number, number];
-    view.requireAll('leadership', 'EVAL');
-    expect([view.allSupport('leadership'), view.outdated]).to.deep.equal([true, 0]);
+    expect([view.allSupport('version-0.4'), view.outdated]).to.deep.equal([true, 0]);
     capabilities.set(two, 0);
-    expect([view.allSupport('leadership'), view.outdated]).to.deep.equal([false, 1]);
-    const all = 'ERR EVAL has to wait until all members run this version;';
-    const [first, second] = [view.nameOf(one), view.nameOf(two)];
-    expect(() => view.requireAll('leadership', 'EVAL')).to.throw(`${all} ${second} does not`);
-    capabilities.set(one, 0);
-    expect(() => view.requireAll('leadership', 'EVAL')).to.throw(
-      `${all} ${first}, ${second} do not`,
-    );
+    expect([view.allSupport('version-0.4'), view.outdated]).to.deep.equal([false, 1]);
+    expect([one, two].map((member) => view.supports(member, 'version-0.4'))).to.deep.equal([
+      true,
+      false,
+    ]);
   });
 
   it('ignores the capabilities of a removed member that is still in an active layout', async () => {
     capabilities.set(view.numberOf(d) ?? -1, 0);
-    expect(view.allSupport('transactions')).to.equal(false);
+    expect(view.allSupport('version-0.4')).to.equal(false);
     await change({ kind: 'remove', id: d });
-    expect([view.allSupport('transactions'), view.outdated]).to.deep.equal([true, 0]);
+    expect([view.allSupport('version-0.4'), view.outdated]).to.deep.equal([true, 0]);
     expect(view.active).to.include(view.numberOf(d));
   });
 

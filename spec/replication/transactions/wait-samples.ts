@@ -1,23 +1,20 @@
 /** Sample messages about blocked clients, for the fixture and the fuzz corpus. */
 
-import type { StandingJoin, Wakeup } from '../../../lib/replication/transactions/wait-messages.ts';
+import type { WaitJoin, Wakeup } from '../../../lib/replication/transactions/wait-messages.ts';
 import { KeyLocator } from '../../../lib/storage/records/record-key.ts';
 
 const recordKey = new KeyLocator(Buffer.alloc(16)).locate(0, Buffer.from('jobs'));
 
-export const sampleJoins: readonly StandingJoin[] = ['list', undefined].map((queue) => ({
-  kind: 'standing',
+export const sampleJoins: readonly WaitJoin[] = ['list', undefined].map((queue) => ({
   number: 300,
   recordKey,
   queue,
-  privateQueue: 'list n1:300',
   clockMs: 123_456,
   lifetimeMs: 30_000,
 }));
 
 export const sampleWakeups: readonly Wakeup[] = (
   [
-    { kind: 'plain' },
     { kind: 'offer', count: 2 },
     { kind: 'wake', count: 1 },
     { kind: 'end', count: 0, changedAtMs: 124_000 },

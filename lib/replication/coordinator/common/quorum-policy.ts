@@ -1,7 +1,5 @@
 /** Quorum sizes, and what a request may do when too few owners are reachable (rule: sloppy writes). */
 
-import type { RingView } from '../../../cluster/leadership/ring-view.ts';
-
 /** The settings of a database that apply while owners are unreachable. */
 export interface FailureSettings {
   /** `quorum-strict`: only owners count toward a quorum. */
@@ -74,7 +72,6 @@ export function isStrict(
 export function usesOrderedCommit(
   deps: {
     readonly settings: () => { quorum(db: number): Quorum };
-    readonly ring: Pick<RingView, 'allSupport'>;
   },
   db: number,
   strict: boolean | undefined,
@@ -83,7 +80,5 @@ export function usesOrderedCommit(
 ): boolean {
   const quorum = deps.settings().quorum(db);
   if (!(strict ?? quorum.strict) || quorum.n < 2) return false;
-  return (
-    2 * Math.min(r ?? quorum.r, w ?? quorum.w) > quorum.n && deps.ring.allSupport('ordered-commit')
-  );
+  return 2 * Math.min(r ?? quorum.r, w ?? quorum.w) > quorum.n;
 }
