@@ -7,10 +7,8 @@
 import { CodecError } from '../../lib/base/byte-reader.ts';
 import { RedisError, StoreError } from '../../lib/base/errors.ts';
 import { runWithCallbacks } from '../../lib/base/maybe-promise.ts';
+import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import type { PeerRequestHandler } from '../../lib/cluster/transport/transport.ts';
-import { coordinatorKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
-import { pipelineKinds } from '../../lib/replication/pipeline/peer-kinds.ts';
-import { transactionKinds } from '../../lib/replication/transactions/peer-kinds.ts';
 import { nodeIdOf, ReplicationHarness } from '../replication/coordinator/replication-harness.ts';
 import { randomStream } from '../sim/seeded-random.ts';
 import type { FuzzFailure } from './decoder-checks.ts';
@@ -19,22 +17,22 @@ import { targets } from './targets.ts';
 
 /** Maps each request kind to the fuzz target that provides its corpus. */
 const bodies: readonly (readonly [kind: number, target: string])[] = [
-  [coordinatorKinds.replicate, 'replicate'],
-  [coordinatorKinds.hint, 'hint'],
-  [coordinatorKinds.read, 'read'],
-  [coordinatorKinds.explain, 'read'],
-  [pipelineKinds.forward, 'forward'],
-  [pipelineKinds.checkLeaves, 'leaf checks'],
-  [pipelineKinds.commit, 'commits'],
-  [transactionKinds.handOffPop, 'pop'],
-  [transactionKinds.relayPopAcks, 'relayed pop acknowledgements'],
-  [transactionKinds.join, 'wait registration'],
-  [transactionKinds.wake, 'wakeup'],
-  [transactionKinds.leave, 'wait cancellation'],
-  [coordinatorKinds.scan, 'scan'],
-  [coordinatorKinds.count, 'scan'],
-  [coordinatorKinds.randomKey, 'scan'],
-  [coordinatorKinds.transfer, 'transfer'],
+  [peerKinds.replicate, 'replicate'],
+  [peerKinds.hint, 'hint'],
+  [peerKinds.read, 'read'],
+  [peerKinds.explain, 'read'],
+  [peerKinds.forward, 'forward'],
+  [peerKinds.checkLeaves, 'leaf checks'],
+  [peerKinds.commit, 'commits'],
+  [peerKinds.handOffPop, 'pop'],
+  [peerKinds.relayPopAcks, 'relayed pop acknowledgements'],
+  [peerKinds.joinWait, 'wait registration'],
+  [peerKinds.wake, 'wakeup'],
+  [peerKinds.leaveWait, 'wait cancellation'],
+  [peerKinds.scan, 'scan'],
+  [peerKinds.count, 'scan'],
+  [peerKinds.randomKey, 'scan'],
+  [peerKinds.transfer, 'transfer'],
 ];
 const allowedErrors = [CodecError, RedisError, StoreError];
 

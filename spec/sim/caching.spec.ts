@@ -1,9 +1,7 @@
 /** Client-side caching when invalidation messages between nodes are lost. */
 
 import { expect } from 'chai';
-import { pubsubKinds } from '../../lib/cluster/pubsub/peer-kinds.ts';
-import { coordinatorKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
-import { pipelineKinds } from '../../lib/replication/pipeline/peer-kinds.ts';
+import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import { SimRing } from './sim-ring.ts';
 
 /** Ways to change a key at `owner` so that the invalidation never reaches the client on node 0. */
@@ -27,13 +25,13 @@ const losses: {
     heal();
   },
   'the invalidation message was lost': async (ring, _, change) => {
-    ring.droppedKinds.add(pubsubKinds.publish);
+    ring.droppedKinds.add(peerKinds.publish);
     await change();
     await ring.time.advance(1000);
     ring.droppedKinds.clear();
   },
   'the coordinator crashed': async (ring, owner, change) => {
-    ring.droppedKinds.add(pubsubKinds.publish);
+    ring.droppedKinds.add(peerKinds.publish);
     await change();
     ring.crash(owner, 'process');
   },
@@ -89,10 +87,7 @@ describe('client-side caching in a ring', () => {
   it('invalidates the whole cache after an uncertain write, and again later', async () => {
     const { ring, pushes } = await ringWithCache();
     const key = await keyOf(ring, 1);
-    ring.droppedKinds
-      .add(coordinatorKinds.replicate)
-      .add(pipelineKinds.commit)
-      .add(coordinatorKinds.hint);
+    ring.droppedKinds.add(peerKinds.replicate).add(peerKinds.commit).add(peerKinds.hint);
     expect(await ring.run(1, 'SET', key, 'new')).to.match(/^-UNCERTAIN/);
     ring.droppedKinds.clear();
     await ring.time.advance(1000);

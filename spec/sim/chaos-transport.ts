@@ -7,7 +7,7 @@
 
 import { Deferred, noop, runWithCallbacks } from '../../lib/base/maybe-promise.ts';
 import type { Timers } from '../../lib/base/runtime/interfaces.ts';
-import { membershipKinds } from '../../lib/cluster/membership/peer-kinds.ts';
+import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import {
   type OutdatedPeerListener,
   type PartListener,
@@ -17,10 +17,8 @@ import {
   type PeerRequestHandler,
   type Transport,
 } from '../../lib/cluster/transport/transport.ts';
-import { coordinatorKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
 import { commitStatus } from '../../lib/replication/pipeline/commit-messages.ts';
 import { decodeForwardedRequests } from '../../lib/replication/pipeline/forward-messages.ts';
-import { pipelineKinds } from '../../lib/replication/pipeline/peer-kinds.ts';
 import type { SeededRandom } from './seeded-random.ts';
 
 /** The probability of each message fault, and the maximum delay. */
@@ -55,8 +53,8 @@ export const noChaos: MessageFaultRates = {
   delayMaxMs: 0,
 };
 
-const forwards: ReadonlySet<number> = new Set([pipelineKinds.forward]);
-const atMostOnce: ReadonlySet<number> = new Set([membershipKinds.ping, ...forwards]);
+const forwards: ReadonlySet<number> = new Set([peerKinds.forward]);
+const atMostOnce: ReadonlySet<number> = new Set([peerKinds.ping, ...forwards]);
 
 export class ChaosTransport implements Transport {
   readonly #inner: Transport;
@@ -97,7 +95,7 @@ export class ChaosTransport implements Transport {
     this.#inner.handle(kind, (request) => {
       try {
         const response = handler(request);
-        if (kind === pipelineKinds.commit)
+        if (kind === peerKinds.commit)
           runWithCallbacks(
             () => response,
             (statuses) => this.#markCommitStatuses(statuses),
@@ -109,6 +107,10 @@ export class ChaosTransport implements Transport {
         throw error;
       }
     });
+  }
+
+  setGuard(guard: Parameters<Transport['setGuard']>[0]): void {
+    this.#inner.setGuard(guard);
   }
 
   dial(address: PeerAddress): void {
@@ -231,7 +233,7 @@ export class ChaosTransport implements Transport {
       const send = (): Deferred<Buffer> => this.#inner.call(peer, kind, body, timeoutMs, passPart);
       // A delay here would be missing from the request's age, which bounds the error of a ping's
       // clock reading. A ping is therefore sent at once, and its reply is delayed.
-      const sent = kind === membershipKinds.ping ? send() : undefined;
+      const sent = kind === peerKinds.ping ? send() : undefined;
       this.#timers.after(random.unit() * chaos.delayMaxMs, () => {
         if (reply.pending) pipeResult(sent ?? send(), reply);
       });
@@ -240,8 +242,8 @@ export class ChaosTransport implements Transport {
   }
 
   #markCoverage(kind: number, body: Buffer): void {
-    if (kind === coordinatorKinds.elements) this.#options.mark('elements asked for');
-    if (kind !== pipelineKinds.forward) return;
+    if (kind === peerKinds.elements) this.#options.mark('elements asked for');
+    if (kind !== peerKinds.forward) return;
     for (const request of decodeForwardedRequests(body)) {
       if ('commands' in request) this.#options.mark('transaction forwarded');
       else if (request.write.op === 'update' && request.write.update.kind === 'set') {

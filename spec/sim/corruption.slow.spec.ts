@@ -1,10 +1,9 @@
 /** Rows that become corrupt on a running node, after its startup check has passed. */
 
 import { expect } from 'chai';
-import { antiEntropyKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
-import { coordinatorKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
-import { pipelineKinds } from '../../lib/replication/pipeline/peer-kinds.ts';
+import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import { keyFamilies } from '../../lib/storage/engine/keys.ts';
+import { repairKinds } from '../support/repair-kinds.ts';
 import { corruptRow, lastRowOf, restartNode, runCommands } from './corruption.ts';
 import { SimRing } from './sim-ring.ts';
 
@@ -102,7 +101,7 @@ describe('a corrupt row on the coordinator', () => {
 });
 
 describe('a write that one owner missed and another holds in a corrupt row', () => {
-  const replicationKinds = [coordinatorKinds.replicate, pipelineKinds.commit];
+  const replicationKinds = [peerKinds.replicate, peerKinds.commit];
 
   /**
    * Corrupts the key's last row and returns the replies to `lines`. `missed`, `bad` and `down` are
@@ -124,8 +123,7 @@ describe('a write that one owner missed and another holds in a corrupt row', () 
     await runCommands(ring, 0, setup.slice(0, 1));
     await stop(missed);
     await runCommands(ring, owner(bad), setup.slice(1));
-    for (const kind of [...Object.values(antiEntropyKinds), ...replicationKinds])
-      ring.droppedKinds.add(kind);
+    for (const kind of [...repairKinds, ...replicationKinds]) ring.droppedKinds.add(kind);
     for (const rank of [0, 1, 2]) if (rank !== missed) await stop(rank);
     await ring.startAll();
     await ring.time.advance(15_000);
@@ -193,9 +191,8 @@ describe('a corrupt element of a cached collection whose only valid replica is d
     await runCommands(ring, 0, ['HSET victim a 1 b 2']);
     await stop(stale);
     await runCommands(ring, bad, [missed]);
-    const replicationKinds = [coordinatorKinds.replicate, pipelineKinds.commit];
-    for (const kind of [...Object.values(antiEntropyKinds), ...replicationKinds])
-      ring.droppedKinds.add(kind);
+    const replicationKinds = [peerKinds.replicate, peerKinds.commit];
+    for (const kind of [...repairKinds, ...replicationKinds]) ring.droppedKinds.add(kind);
     for (const node of [bad, healthy]) await stop(node);
     await ring.startAll();
     await ring.time.advance(15_000);

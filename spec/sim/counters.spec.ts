@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { antiEntropyKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
+import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import {
   counterCommands,
   largestRowBytes,
@@ -247,7 +247,7 @@ describe('counters in a healthy ring', () => {
       directives: { 'hint-quota-bytes': '0' },
     }).bootstrap();
     const [coordinator = 0, other = 0] = await ownersOf(ring);
-    ring.droppedKinds.add(antiEntropyKinds.roots);
+    ring.droppedKinds.add(peerKinds.roots);
     await ring.time.run(ring.stop(coordinator));
     await runAll(ring, other, [['INCRBY', 'k', 1000]]);
     await ring.startAll();

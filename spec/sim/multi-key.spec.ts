@@ -1,7 +1,7 @@
 /** Atomicity and availability of MSET, MGET, DEL and EXISTS. */
 
 import { expect } from 'chai';
-import { transactionKinds } from '../../lib/replication/transactions/peer-kinds.ts';
+import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import { corruptRow, lastRowOf, restartNode } from './corruption.ts';
 import { keysOfOneGroup, simulateMultiKey } from './multi-key.ts';
 import { SimRing } from './sim-ring.ts';
@@ -50,7 +50,7 @@ describe('multi-key commands', () => {
     const value = 'v'.repeat(20_000);
     const { ring, keys } = await createRing(5, value);
     for (const node of ring.present) await restartNode(ring, node);
-    ring.droppedKinds.add(transactionKinds.acquireLease);
+    ring.droppedKinds.add(peerKinds.acquireLease);
     for (const node of ring.present)
       expect(
         await durationMs(

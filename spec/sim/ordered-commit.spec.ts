@@ -1,10 +1,8 @@
 import { expect } from 'chai';
 import { Deferred } from '../../lib/base/maybe-promise.ts';
+import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import { PeerError, type Transport } from '../../lib/cluster/transport/transport.ts';
 import { decodeOrderedMessage } from '../../lib/replication/ordered/ordered-messages.ts';
-import { orderedKinds } from '../../lib/replication/ordered/peer-kinds.ts';
-import { pipelineKinds } from '../../lib/replication/pipeline/peer-kinds.ts';
-import { transactionKinds } from '../../lib/replication/transactions/peer-kinds.ts';
 import { simulateSeed } from './kinds.ts';
 import { SimRing } from './sim-ring.ts';
 
@@ -102,7 +100,7 @@ describe('ordered commit', () => {
     it(`stores nothing of a lost proposal that was read within its batch (node ${at})`, async () => {
       const { ring, total } = await startRing(3, 'no');
       // Only the coordinator stores this write, so the next ordered batch has to read a quorum.
-      ring.droppedKinds.add(pipelineKinds.commit);
+      ring.droppedKinds.add(peerKinds.commit);
       const direct = ring.connect(at);
       await ring.time.run(direct.send('DYN.QUORUM', 'W', 1));
       expect(await ring.time.run(direct.send('SET', 'k', 1))).to.equal('+OK');
@@ -110,7 +108,7 @@ describe('ordered commit', () => {
         const transport = machine.transport as Transport;
         const call = transport.call.bind(transport);
         transport.call = (peer, kind, body, ...rest) => {
-          if (kind !== orderedKinds.consensus || decodeOrderedMessage(body).request.op !== 'accept')
+          if (kind !== peerKinds.consensus || decodeOrderedMessage(body).request.op !== 'accept')
             return call(peer, kind, body, ...rest);
           const lost = new Deferred<Buffer>();
           ring.time.timers().after(1000, () => lost.reject(new PeerError('timeout')));
@@ -134,7 +132,7 @@ describe('ordered commit', () => {
   it('refuses a whole MSET instead of writing the keys one by one', async () => {
     const { ring } = await startRing();
     await ring.run(0, 'CONFIG', 'SET', 'request-timeout-ms', '500');
-    ring.droppedKinds.add(transactionKinds.acquireLease);
+    ring.droppedKinds.add(peerKinds.acquireLease);
     const keys = Array.from({ length: 20 }, (_, at) => `k${at}`);
     expect(await ring.run(0, 'MSET', ...keys.flatMap((key) => [key, 'v']))).to.match(
       /^-UNAVAILABLE/,
@@ -171,7 +169,7 @@ describe('ordered commit', () => {
     const refused = new Deferred<Buffer>();
     let forwards = 0;
     transport.call = (peer, kind, ...rest) =>
-      kind === pipelineKinds.forward && ++forwards === 1 ? refused : call(peer, kind, ...rest);
+      kind === peerKinds.forward && ++forwards === 1 ? refused : call(peer, kind, ...rest);
     const connection = ring.connect(client);
     const replies = [connection.send('RPUSH', 'k', 'first')];
     await ring.time.advance(1);

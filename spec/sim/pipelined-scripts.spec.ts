@@ -1,7 +1,7 @@
 /** The order of a pipelined script and the later commands of its connection. */
 
 import { expect } from 'chai';
-import { transactionKinds } from '../../lib/replication/transactions/peer-kinds.ts';
+import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import type { CommandArg } from './sim-connection.ts';
 import { SimRing } from './sim-ring.ts';
 
@@ -82,7 +82,7 @@ describe('a pipelined script in a ring', () => {
 
   it('runs before later commands on its key while the coordinator fetches its source', async () => {
     const shared = await load(appendToDeclared);
-    ring.droppedKinds.add(transactionKinds.script);
+    ring.droppedKinds.add(peerKinds.script);
     const unshared = await load(`${appendToDeclared} -- known only to node 0`);
     const replies = send(
       ['EVALSHA', unshared, 1, remote, 'a'],

@@ -5,9 +5,9 @@
 
 import { expect } from 'chai';
 import { MemberAddresses } from '../../lib/cluster/membership/addresses.ts';
-import { antiEntropyKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
+import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import { DirectCommit } from '../../lib/replication/pipeline/direct-commit.ts';
-import { transactionKinds } from '../../lib/replication/transactions/peer-kinds.ts';
+import { repairKinds } from '../support/repair-kinds.ts';
 import { SimRing } from './sim-ring.ts';
 
 const range = (length: number): number[] => Array.from({ length }, (_, at) => at);
@@ -76,7 +76,7 @@ describe('a transaction that waits for its leases during a layout change', () =>
     const script = "return redis.call('HLEN', KEYS[1]) + redis.call('HLEN', KEYS[2])";
     const pairs = range(24).map((at) => [`left${at}`, `${37 * at}right`]);
     for (const key of pairs.flat()) await ring.run(0, 'HSET', key, 'field', 1);
-    ring.droppedKinds.add(transactionKinds.acquireLease);
+    ring.droppedKinds.add(peerKinds.acquireLease);
     const replies = pairs.map((keys, at) => ring.connect(at % 3).send('EVAL', script, 2, ...keys));
     await ring.time.run(ring.join(3, [0]));
     await ring.time.advance(10_000);
@@ -99,7 +99,7 @@ describe('a corrupt string, with anti-entropy blocked', () => {
     [coordinator = 0] = await ownersOf(ring, 'counter');
     await ring.run(0, 'SET', 'counter', 41);
     await restart(ring);
-    for (const kind of Object.values(antiEntropyKinds)) ring.droppedKinds.add(kind);
+    for (const kind of repairKinds) ring.droppedKinds.add(kind);
     const isRecord = (key: Buffer): boolean => /^d.*counter/s.test(key.toString('latin1'));
     expect(ring.at(coordinator).disk.flipBit(isRecord)).to.not.equal(undefined);
   });

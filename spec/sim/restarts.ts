@@ -7,14 +7,13 @@
 
 import { judgeHealth } from '../../lib/cluster/status/health-core.ts';
 import type { RingReport } from '../../lib/cluster/status/ring-report.ts';
-import { antiEntropyKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
-import { coordinatorKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
+import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import type { SeededRandom } from './seeded-random.ts';
 import type { SimRing } from './sim-ring.ts';
 import type { SimOutcome } from './simulate.ts';
 import { runWorkload, type WorkloadHarness, type WorkloadResult } from './workload-harness.ts';
 
-const repairKinds = [coordinatorKinds.replicate, antiEntropyKinds.roots];
+const repairKinds = [peerKinds.replicate, peerKinds.roots];
 const restarts = 2;
 const keysPerRestart = 20;
 

@@ -1,7 +1,7 @@
 /** Link renewal, and ring-wide users on nodes that start with missing or outdated users. */
 
 import { expect } from 'chai';
-import { userExchangeKind } from '../../lib/server/ring-users/user-exchange.ts';
+import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import { nodeMetadataKey } from '../../lib/storage/engine/keys.ts';
 import { simulateSeed } from './kinds.ts';
 import { SimRing } from './sim-ring.ts';
@@ -25,7 +25,7 @@ describe('ring-wide users', () => {
   });
 
   it('keep a new node from serving clients until it has them, even across a crash', async () => {
-    ring.droppedKinds.add(userExchangeKind);
+    ring.droppedKinds.add(peerKinds.users);
     void ring.join(3, [0]);
     await ring.time.advance(15_000);
     ring.crash(3, 'process');

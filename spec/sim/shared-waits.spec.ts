@@ -1,10 +1,9 @@
 /** Tests that the blocked clients of a node share their registrations and reads. */
+
 import { expect } from 'chai';
+import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import type { Transport } from '../../lib/cluster/transport/transport.ts';
-import { coordinatorKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
-import { pipelineKinds } from '../../lib/replication/pipeline/peer-kinds.ts';
 import { confirmAfterMs, lingerMs } from '../../lib/replication/transactions/key-waits.ts';
-import { transactionKinds } from '../../lib/replication/transactions/peer-kinds.ts';
 import { loadReleasedNode } from './released-program.ts';
 import type { CommandArg } from './sim-connection.ts';
 import { SimRing, type SimRingOptions } from './sim-ring.ts';
@@ -12,7 +11,7 @@ import { simulateWorkers, type WorkerType, workerTypes } from './workers.ts';
 
 const nodes = 5;
 const queues = Array.from({ length: 20 }, (_, at) => `queue:${at}`);
-const { join, wake, leave, acquireLease } = transactionKinds;
+const { joinWait: join, wake, leaveWait: leave, acquireLease } = peerKinds;
 
 function createRing(options: Partial<SimRingOptions> = {}): Promise<SimRing> {
   return new SimRing(3, { nodes, network: { delayMs: () => 1 }, ...options }).bootstrap();
@@ -71,7 +70,7 @@ describe('idle workers that repeat a blocking command', () => {
         const seconds = 4;
         await ring.time.advance(seconds * 1000);
         expect([jobs, count(join, wake, leave)]).to.deep.equal([[], 0]);
-        const reads = count(pipelineKinds.forward, coordinatorKinds.read, acquireLease);
+        const reads = count(peerKinds.forward, peerKinds.read, acquireLease);
         expect(reads).to.be.at.most(seconds * nodes * queues.length);
         await ring.run(0, ...type.add('queue:0', 'job'));
         await ring.time.advance(100);
@@ -150,7 +149,7 @@ describe('a key that a node presumes empty', () => {
 
   it('is not confirmed by a single replica when R + W <= N', async () => {
     const ring = await createRing({ quorum: [3, 1, 1] });
-    ring.droppedKinds.add(wake).add(pipelineKinds.commit);
+    ring.droppedKinds.add(wake).add(peerKinds.commit);
     for (const node of ring.present) {
       await warmUp(ring, 'BRPOP', `q${node}`, 0.1);
       await ring.run(0, 'RPUSH', `q${node}`, 'job');

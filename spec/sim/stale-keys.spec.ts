@@ -3,9 +3,10 @@
  * still bootstrapping. Hints, transfers and anti-entropy are disabled, so nothing repairs it in the
  * background.
  */
+
 import { expect } from 'chai';
-import { antiEntropyKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
-import { coordinatorKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
+import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
+import { repairKinds } from '../support/repair-kinds.ts';
 import { SimRing } from './sim-ring.ts';
 
 const directives = { partitions: '8', 'hint-quota-bytes': '0' };
@@ -23,8 +24,7 @@ describe('a coordinator with a stale or missing record of a key', () => {
 
   beforeEach(async () => {
     ring = await new SimRing(93, { nodes: 3, machines: 4, directives }).bootstrap();
-    for (const kind of [coordinatorKinds.transfer, ...Object.values(antiEntropyKinds)])
-      ring.droppedKinds.add(kind);
+    for (const kind of [peerKinds.transfer, ...repairKinds]) ring.droppedKinds.add(kind);
   });
 
   /** Runs `action` while the first node is down. */

@@ -1,7 +1,8 @@
 /** Tests a new coordinator that has missed the deletion of a collection. */
+
 import { expect } from 'chai';
-import { antiEntropyKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
 import { Replica } from '../../lib/storage/replica/replica.ts';
+import { repairKinds } from '../support/repair-kinds.ts';
 import { SimRing } from './sim-ring.ts';
 
 describe('a new coordinator with the metadata of a deleted collection, but no elements', () => {
@@ -12,7 +13,7 @@ describe('a new coordinator with the metadata of a deleted collection, but no el
 
   it('finds the key missing after a quorum read that repaired nothing', async () => {
     const ring = await new SimRing(1, { nodes: 3 }).bootstrap();
-    for (const kind of Object.values(antiEntropyKinds)) ring.droppedKinds.add(kind);
+    for (const kind of repairKinds) ring.droppedKinds.add(kind);
     // The first node takes over this key if the third fails.
     let key = '';
     for (let at = 0; key === ''; at += 1) {

@@ -1,6 +1,7 @@
 /** Overwriting a hash with a string when not all owners receive the write immediately. */
+
 import { expect } from 'chai';
-import { antiEntropyKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
+import { repairKinds } from '../support/repair-kinds.ts';
 import { SimRing } from './sim-ring.ts';
 
 const keys = Array.from({ length: 6 }, (_, at) => `key${at}`);
@@ -148,7 +149,7 @@ describe('a SET that reaches its quorum through a fallback node', () => {
     const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', '{k}')) as readonly string[];
     const [first = 0, second = 0, third = 0] = owners.map((name) => Number(name.slice(1)) - 1);
     const keys = Array.from({ length: 20 }, (_, at) => `{k}${at}`);
-    for (const kind of Object.values(antiEntropyKinds)) ring.droppedKinds.add(kind);
+    for (const kind of repairKinds) ring.droppedKinds.add(kind);
     const link = (how: 'cut' | 'heal'): void => {
       for (const other of ring.present.filter((at) => at !== first)) {
         ring[how](first, other);

@@ -90,7 +90,7 @@ export const transactionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/cluster/leadership/leadership.ts',
-        find: 'await this.#broadcast(leadershipKinds.shutdown, shutdownTimeoutMs);',
+        find: 'await this.#broadcast(peerKinds.shutdown, shutdownTimeoutMs);',
         replace: '',
       },
     ],

@@ -1,7 +1,8 @@
 /** Delivery of popped elements when the coordinator or the client's node fails before the reply. */
+
 import { expect } from 'chai';
 import { noop } from '../../lib/base/maybe-promise.ts';
-import { transactionKinds } from '../../lib/replication/transactions/peer-kinds.ts';
+import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import { SimRing } from './sim-ring.ts';
 
 /** Fault times that span a pop, which takes about 5 ms. */
@@ -249,7 +250,7 @@ describe('unacknowledged pops', () => {
     const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', 'last')) as readonly string[];
     const [, other = 0] = owners.map((name) => Number(name.slice(1)) - 1);
     await ring.run(other, 'RPUSH', 'last', 'job');
-    ring.droppedKinds.add(transactionKinds.ackPops);
+    ring.droppedKinds.add(peerKinds.ackPops);
     expect(await ring.run(other, 'LPOP', 'last')).to.equal('job');
     await ring.time.advance(210);
     ring.droppedKinds.clear();

@@ -1,10 +1,8 @@
 /** Tests WAIT in a ring after each kind of write that a connection can issue. */
 
 import { expect } from 'chai';
+import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import { maxWrittenKeys } from '../../lib/commands/session/written-keys.ts';
-import { antiEntropyKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
-import { coordinatorKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
-import { pipelineKinds } from '../../lib/replication/pipeline/peer-kinds.ts';
 import { SimRing } from './sim-ring.ts';
 
 type Request = readonly [string, ...(string | number)[]];
@@ -111,7 +109,7 @@ describe('WAIT after writing more keys than a connection tracks', () => {
       const ring = await new SimRing(49, { nodes }).bootstrap();
       const [first = 0, second = 0, third = 0] = await ownersOf(ring, 'last');
       const run = await clientWithManyWrites(ring, second);
-      ring.droppedKinds.add(antiEntropyKinds.roots);
+      ring.droppedKinds.add(peerKinds.roots);
       await ring.time.advance(1000);
       ring.cut(first, third);
       await run(['SET', 'last', 1]);
@@ -133,7 +131,7 @@ describe('WAIT after writing more keys than a connection tracks', () => {
     for (const owner of owners) await ring.time.run(ring.stop(owner));
     await ring.time.advance(5000);
     expect(await run(['SET', 'last', 1])).to.equal('+OK');
-    ring.droppedKinds.add(coordinatorKinds.replicate).add(pipelineKinds.commit);
+    ring.droppedKinds.add(peerKinds.replicate).add(peerKinds.commit);
     await ring.time.run(Promise.all(owners.map((owner) => ring.start(owner))));
     expect(await run(['WAIT', 2, 10_000])).to.equal(1);
     ring.droppedKinds.clear();

@@ -9,8 +9,8 @@
  *   W4  a command fails on a key of the wrong type, unless it was blocked before the key changed
  */
 
+import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import type { Session } from '../../lib/commands/session/session.ts';
-import { transactionKinds } from '../../lib/replication/transactions/peer-kinds.ts';
 import type { SeededRandom } from './seeded-random.ts';
 import type { CommandArg } from './sim-connection.ts';
 import type { SimRing } from './sim-ring.ts';
@@ -147,7 +147,7 @@ class WorkerWorkload {
     const random = this.#random;
     const node = random.below(members);
     const at = random.below(keys.length - 1);
-    if (random.chance(0.5)) ring.droppedKinds.add(transactionKinds.wake);
+    if (random.chance(0.5)) ring.droppedKinds.add(peerKinds.wake);
     // Another reader's shared read is still in flight when the command starts.
     const isCrowded = this.#type.isBroadcast === true;
     if (isCrowded) {
@@ -220,7 +220,7 @@ class WorkerWorkload {
     await ring.time.advance(random.below(100) / 10);
     if (fault === 'cut') this.#harness.isolate([node], forMs);
     else if (fault === 'join') this.#harness.join(forMs);
-    else if (fault === 'lose') ring.droppedKinds.add(transactionKinds.wake);
+    else if (fault === 'lose') ring.droppedKinds.add(peerKinds.wake);
     else this.#harness[fault](node, forMs);
     await ring.time.advance(random.below(forMs));
     if (!addsFirst && fault === 'lose') addAll();

@@ -5,8 +5,7 @@
  */
 
 import type { Random } from '../../lib/base/runtime/interfaces.ts';
-import { antiEntropyKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
-import { coordinatorKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
+import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import { loseRows } from './lost-rows.ts';
 import type { RingStatusReply } from './operator-commands.ts';
 import { describeError } from './requests.ts';
@@ -108,7 +107,7 @@ export async function runWorkload(
   const startedMs = ring.time.nowMs;
   try {
     await ring.bootstrap();
-    if (!hasHints) ring.droppedKinds.add(antiEntropyKinds.roots);
+    if (!hasHints) ring.droppedKinds.add(peerKinds.roots);
     const harness = new WorkloadHarness(ring, members);
     const result = await scenario(harness, random);
     failures.push(...result.failures);
@@ -320,8 +319,8 @@ export class WorkloadHarness {
     if (this.#isChanged) return false;
     this.#isChanged = true;
     const { droppedKinds, time } = this.ring;
-    droppedKinds.add(coordinatorKinds.transfer);
-    time.timers().after(transferDelayMs, () => droppedKinds.delete(coordinatorKinds.transfer));
+    droppedKinds.add(peerKinds.transfer);
+    time.timers().after(transferDelayMs, () => droppedKinds.delete(peerKinds.transfer));
     return true;
   }
 

@@ -15,11 +15,12 @@
  * announcement supersedes all earlier claims about it. A message to a member that is believed to be
  * down includes that claim, so that the reply can refute it.
  */
+
 import { CodecError } from '../../base/byte-reader.ts';
-import { peerErrorTexts } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { Deferred, noop } from '../../base/maybe-promise.ts';
 import type { System, Timer } from '../../base/runtime/interfaces.ts';
+import { peerKinds } from '../transport/peer-messages.ts';
 import type { PeerId, PeerRequest, Transport } from '../transport/transport.ts';
 import { RumourDisseminator } from './disseminator.ts';
 import {
@@ -33,7 +34,6 @@ import { LocalHealth, stallGraceMs } from './local-health.ts';
 import { type MemberEntry, mergeEntries, mergeNonces } from './member-entry.ts';
 import type { MemberInfo } from './member-info.ts';
 import { MemberTable } from './member-table.ts';
-import { gossipKinds } from './peer-kinds.ts';
 import { Probes, probeRoundMs } from './probes.ts';
 import { Suspicions } from './suspicions.ts';
 import { MemberTableSync } from './table-sync.ts';
@@ -51,7 +51,6 @@ export interface GossipOptions {
    * Called when any entry changes, including this node's. `before` is undefined for a new member.
    */
   onChange(entry: MemberEntry, before: MemberEntry | undefined): void;
-  /** Used to reject messages from non-members. */
   isMember(peer: PeerId): boolean;
 }
 
@@ -96,7 +95,6 @@ export class Gossip {
       liveCount: () => this.#table.liveCount,
       onExpired: (id) => this.#markDown(id),
     });
-    const { isMember } = options;
     this.#probes = new Probes(
       transport,
       system,
@@ -104,7 +102,6 @@ export class Gossip {
       {
         self,
         periodMs: probePeriodMs,
-        isMember,
         buildProbe: (peer) => this.#buildUpdate(peer),
         onReply: (peer, reply) => void this.#handleReply(peer, reply),
         onProbeFailed: (peer) => this.#suspect(peer),
@@ -131,7 +128,7 @@ export class Gossip {
   start(): void {
     if (this.#isRunning) return;
     this.#isRunning = true;
-    this.#transport.handle(gossipKinds.gossip, (request) => this.#handleRequest(request));
+    this.#transport.handle(peerKinds.gossip, (request) => this.#handleRequest(request));
     this.#transport.onConnected((peer) => this.#onConnected(peer));
     this.#disseminator.start();
     this.#probes.start();
@@ -185,7 +182,7 @@ export class Gossip {
     let pending = peers.length;
     if (pending === 0) acknowledged.resolve();
     for (const peer of peers) {
-      this.#transport.call(peer, gossipKinds.gossip, news, leaveTimeoutMs).listen(
+      this.#transport.call(peer, peerKinds.gossip, news, leaveTimeoutMs).listen(
         () => acknowledged.resolve(),
         () => {
           pending -= 1;
@@ -216,7 +213,6 @@ export class Gossip {
 
   #handleRequest({ from, body }: PeerRequest): Buffer {
     if (!this.#isRunning) throw new RedisError('ERR this node is stopping');
-    if (!this.#options.isMember(from)) throw new RedisError(peerErrorTexts.notMember);
     const message = decodeGossipMessage(body);
     if (message.kind === 'buckets') return this.#tableSync.reply(message.digests);
     this.#applyMessage(from, message);
@@ -359,7 +355,7 @@ export class Gossip {
 
   #send(peer: PeerId, timeoutMs: number): void {
     this.#transport
-      .call(peer, gossipKinds.gossip, this.#buildUpdate(peer), timeoutMs)
+      .call(peer, peerKinds.gossip, this.#buildUpdate(peer), timeoutMs)
       .listen((reply) => void this.#handleReply(peer, reply), noop);
   }
 

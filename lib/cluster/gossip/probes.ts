@@ -12,20 +12,18 @@
  *   relay request: target id (20) -> u8 1 if the target replied, otherwise 0
  */
 
-import { peerErrorTexts } from '../../base/error-codes.ts';
-import { RedisError } from '../../base/errors.ts';
+import { CodecError } from '../../base/byte-reader.ts';
 import { Deferred } from '../../base/maybe-promise.ts';
 import type { System, Timer } from '../../base/runtime/interfaces.ts';
+import { peerKinds } from '../transport/peer-messages.ts';
 import { PeerError, type PeerId, type Transport } from '../transport/transport.ts';
 import type { LocalHealth } from './local-health.ts';
 import { memberIdBytes } from './member-entry.ts';
 import type { MemberTable } from './member-table.ts';
-import { gossipKinds } from './peer-kinds.ts';
 
 export interface ProbesOptions {
   readonly self: PeerId;
   readonly periodMs: number;
-  isMember(peer: PeerId): boolean;
   /** Builds the body of a probe for this peer. */
   buildProbe(peer: PeerId): Buffer;
   /** Handles the peer's reply. Must not throw. */
@@ -69,7 +67,7 @@ export class Probes {
   }
 
   start(): void {
-    this.#transport.handle(gossipKinds.relay, ({ from, body }) => this.#handleRelay(from, body));
+    this.#transport.handle(peerKinds.relayProbe, ({ body }) => this.#handleRelay(body));
     this.#tickedAtMs = this.#nowMs;
     this.#timer = this.#system.timers.every(this.#options.periodMs, () => this.#tick());
   }
@@ -144,7 +142,7 @@ export class Probes {
   #probeDirectly(peer: PeerId, timeoutMs: number): Deferred<void> {
     const { buildProbe, onReply } = this.#options;
     const outcome = new Deferred<void>();
-    this.#transport.call(peer, gossipKinds.gossip, buildProbe(peer), timeoutMs).listen(
+    this.#transport.call(peer, peerKinds.gossip, buildProbe(peer), timeoutMs).listen(
       (reply) => {
         onReply(peer, reply);
         outcome.resolve();
@@ -176,7 +174,7 @@ export class Probes {
     };
     end();
     for (const relay of relays) {
-      this.#transport.call(relay, gossipKinds.relay, body, timeoutMs).listen(
+      this.#transport.call(relay, peerKinds.relayProbe, body, timeoutMs).listen(
         (reply) => {
           pending -= 1;
           isAlive ||= reply[0] === 1;
@@ -191,10 +189,8 @@ export class Probes {
     }
   }
 
-  #handleRelay(from: PeerId, body: Buffer): Deferred<Buffer> {
-    if (!this.#options.isMember(from) || body.length !== memberIdBytes) {
-      throw new RedisError(peerErrorTexts.notMember);
-    }
+  #handleRelay(body: Buffer): Deferred<Buffer> {
+    if (body.length !== memberIdBytes) throw new CodecError('a relay request has the wrong length');
     return this.#probeDirectly(body.toString('hex'), probeTimeoutMs).then(
       () => Buffer.of(1),
       () => Buffer.of(0),

@@ -8,8 +8,10 @@
  * A sync starts only after rumours have had time to spread. One sync at a time is enough, because
  * any peer can bring an outdated node up to date.
  */
+
 import type { Deferred } from '../../base/maybe-promise.ts';
 import type { Clock } from '../../base/runtime/interfaces.ts';
+import { peerKinds } from '../transport/peer-messages.ts';
 import type { PeerId, Transport } from '../transport/transport.ts';
 import {
   encodeBucketDigests,
@@ -19,7 +21,6 @@ import {
 } from './gossip-messages.ts';
 import { encodeMemberEntry, type MemberEntry } from './member-entry.ts';
 import type { MemberTable } from './member-table.ts';
-import { gossipKinds } from './peer-kinds.ts';
 
 export interface MemberTableSyncOptions {
   /** True if rumours that might explain a digest mismatch are still spreading. */
@@ -115,6 +116,6 @@ export class MemberTableSync {
   }
 
   #call(peer: PeerId, body: Buffer): Deferred<Buffer> {
-    return this.#transport.call(peer, gossipKinds.gossip, body, timeoutMs);
+    return this.#transport.call(peer, peerKinds.gossip, body, timeoutMs);
   }
 }

@@ -6,6 +6,7 @@
 import { Deferred, noop } from '../../base/maybe-promise.ts';
 import { sleepFor, waitAtMost } from '../../base/runtime/interfaces.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
+import { peerKinds } from '../transport/peer-messages.ts';
 import type { PeerId } from '../transport/transport.ts';
 import {
   type BroadcastDeps,
@@ -19,7 +20,6 @@ import {
   type LeadershipYield,
   type LeadershipYieldDeps,
 } from './leadership-yield.ts';
-import { leadershipKinds } from './peer-kinds.ts';
 import type { Term } from './terms.ts';
 
 /** Maximum time to wait for members that are up but do not reply. */
@@ -64,7 +64,7 @@ async function requestFromAll(
 ): Promise<readonly PeerId[]> {
   const unanswered = new Set(deps.others());
   const reachable = new Set<PeerId>();
-  await broadcastTerm(deps, leadershipKinds.acquire, term, withinMs, (id, reply) => {
+  await broadcastTerm(deps, peerKinds.acquireLeadership, term, withinMs, (id, reply) => {
     unanswered.delete(id);
     if (reply === undefined) return;
     const ack = decodeYieldAck(reply);

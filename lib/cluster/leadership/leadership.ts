@@ -32,6 +32,7 @@ import { Deferred, type MaybePromise, noop } from '../../base/maybe-promise.ts';
 import { sleepFor, type Timer, waitAtMost } from '../../base/runtime/interfaces.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import { maxBusyMs, minBusyMs } from '../transport/busy-periods.ts';
+import { peerKinds } from '../transport/peer-messages.ts';
 import type { PeerId } from '../transport/transport.ts';
 import { CoordinatorFitness, type CoordinatorFitnessDeps } from './fitness.ts';
 import type { InFlight } from './in-flight.ts';
@@ -49,7 +50,6 @@ import {
 } from './leadership-core.ts';
 import { broadcastTerm, decodeTerm, encodeYieldAck } from './leadership-messages.ts';
 import { drainTimeoutMs, LeadershipYield } from './leadership-yield.ts';
-import { leadershipKinds } from './peer-kinds.ts';
 import type { Term } from './terms.ts';
 
 /**
@@ -264,16 +264,16 @@ export class Leadership {
   /** Registers the leadership message handlers. Call it before answering pings. */
   registerHandlers(): void {
     const { transport, newest, others, isUp } = this.#deps;
-    transport.handle(leadershipKinds.acquire, async ({ from, body }) => {
+    transport.handle(peerKinds.acquireLeadership, async ({ from, body }) => {
       await this.#yielder.yieldTo(from, decodeTerm(body));
       const reachable = others().filter((id) => id !== from && isUp(id));
       return encodeYieldAck({ newest: newest(), term: this.#state.term, reachable });
     });
-    transport.handle(leadershipKinds.stepDown, ({ from, body }) => {
+    transport.handle(peerKinds.stepDown, ({ from, body }) => {
       this.#yielder.recordTerm(from, decodeTerm(body));
       return emptyBytes;
     });
-    transport.handle(leadershipKinds.shutdown, async () => {
+    transport.handle(peerKinds.shutdown, async () => {
       await this.#drainAll();
       return emptyBytes;
     });
@@ -398,7 +398,7 @@ export class Leadership {
     // Requests started so far must not execute here any more, because they may be retried
     // elsewhere.
     this.#interruptedAtMs = clock.monotonicMs();
-    this.#announced = this.#broadcast(leadershipKinds.stepDown, stepDownTimeoutMs);
+    this.#announced = this.#broadcast(peerKinds.stepDown, stepDownTimeoutMs);
     // Peers must learn of the step-down before they receive the rejections or rerouted writes.
     // Otherwise they would send those writes back here, and later writes would overtake them at the
     // next owner.
@@ -408,7 +408,7 @@ export class Leadership {
 
   async #flush(): Promise<'done'> {
     await this.#announced;
-    await this.#broadcast(leadershipKinds.shutdown, shutdownTimeoutMs);
+    await this.#broadcast(peerKinds.shutdown, shutdownTimeoutMs);
     return 'done';
   }
 

@@ -7,12 +7,13 @@
  * or any live member. If the peer is actually alive, it reconnects immediately, which ends the
  * wait.
  */
+
 import { emptyBytes } from '../../base/bytes.ts';
 import { Deferred, type MaybePromise, noop } from '../../base/maybe-promise.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import { nodeIdBytes } from '../membership/identity.ts';
+import { peerKinds } from '../transport/peer-messages.ts';
 import type { PeerId, Transport } from '../transport/transport.ts';
-import { leadershipKinds } from './peer-kinds.ts';
 
 /** Bounds the wait, because a crashed machine does not close its connections. */
 const maxWaitMs = 50;
@@ -53,7 +54,7 @@ export class FailedPeerDrain {
       this.#disconnects.get(id)?.drained.resolve();
       this.#disconnects.delete(id);
     });
-    transport.handle(leadershipKinds.peerLost, async ({ body }) => {
+    transport.handle(peerKinds.peerLost, async ({ body }) => {
       const id = body.toString('hex', 0, nodeIdBytes);
       // The sender may next ask this node to coordinate in place of the failed member.
       if (!this.#disconnects.has(id)) this.#startDrain(id);
@@ -88,7 +89,7 @@ export class FailedPeerDrain {
     const body = Buffer.from(id, 'hex');
     const remoteDrains = others()
       .filter((other) => other !== id)
-      .map((other) => transport.call(other, leadershipKinds.peerLost, body, 2 * maxWaitMs))
+      .map((other) => transport.call(other, peerKinds.peerLost, body, 2 * maxWaitMs))
       .map((reply) => reply.then(noop, noop));
     const end = (): void => drained.resolve();
     Promise.all([this.#drainLocally(id), ...remoteDrains]).then(end, end);

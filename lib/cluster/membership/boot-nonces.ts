@@ -6,12 +6,11 @@
  *
  *   recall  u48 sender's nonce -> u48 its previous nonce, or 0
  */
+import { CodecError } from '../../base/byte-reader.ts';
 import { allocPooled, readU48, writeU48 } from '../../base/bytes.ts';
-import { peerErrorTexts } from '../../base/error-codes.ts';
-import { RedisError } from '../../base/errors.ts';
 import { Deferred } from '../../base/maybe-promise.ts';
+import { peerKinds } from '../transport/peer-messages.ts';
 import type { PeerId, Transport } from '../transport/transport.ts';
-import { membershipKinds } from './peer-kinds.ts';
 
 interface NonceHistory {
   current: number;
@@ -26,20 +25,16 @@ export class BootNonces {
   readonly #transport: Transport;
   readonly #ownNonce: number;
   readonly #known = new Map<PeerId, NonceHistory>();
-  readonly #isMember: (peer: PeerId) => boolean;
 
   /** `isMember` restricts which peers are queried and answered. */
-  constructor(transport: Transport, ownNonce: number, isMember: (peer: PeerId) => boolean) {
+  constructor(transport: Transport, ownNonce: number) {
     this.#transport = transport;
     this.#ownNonce = ownNonce;
-    this.#isMember = isMember;
   }
 
   start(): void {
-    this.#transport.handle(membershipKinds.recall, ({ from, body }) => {
-      if (!this.#isMember(from) || body.length !== nonceBytes) {
-        throw new RedisError(peerErrorTexts.notMember);
-      }
+    this.#transport.handle(peerKinds.recallNonce, ({ from, body }) => {
+      if (body.length !== nonceBytes) throw new CodecError('a boot nonce has the wrong length');
       this.record(from, readU48(body, 0));
       return nonceBody(this.#historyOf(from).previous);
     });
@@ -60,9 +55,8 @@ export class BootNonces {
   confirmPrevious(nonce: number, members: readonly PeerId[]): Deferred<void> {
     const confirmed = new Deferred<void>();
     const query = (peer: PeerId): void => {
-      if (!confirmed.pending || !this.#isMember(peer)) return;
       const body = nonceBody(this.#ownNonce);
-      this.#transport.call(peer, membershipKinds.recall, body, recallTimeoutMs).listen(
+      this.#transport.call(peer, peerKinds.recallNonce, body, recallTimeoutMs).listen(
         (reply) => {
           const isOurs = reply.length === nonceBytes && readU48(reply, 0) === nonce;
           if (isOurs && nonce !== 0) confirmed.resolve();

@@ -8,6 +8,7 @@ import { CodecError } from '../../base/byte-reader.ts';
 import { RedisError } from '../../base/errors.ts';
 import { andThen, type Deferred, type MaybePromise, noop } from '../../base/maybe-promise.ts';
 import { type System, sleepFor } from '../../base/runtime/interfaces.ts';
+import { peerKinds } from '../transport/peer-messages.ts';
 import { outdatedPeerText } from '../transport/peer-protocol.ts';
 import {
   type PeerAddress,
@@ -33,7 +34,6 @@ import {
   type Introduction,
   type JoinRequest,
 } from './introduction.ts';
-import { membershipKinds } from './peer-kinds.ts';
 import type { RingMembership } from './ring-rows.ts';
 import { addressKey } from './seeds.ts';
 
@@ -91,7 +91,7 @@ export class Introductions {
    * transport.
    */
   listen(): void {
-    this.#transport.handle(membershipKinds.discover, ({ from, fromHost, body }) => {
+    this.#transport.handle(peerKinds.discover, ({ from, fromHost, body }) => {
       const { isProposal, address } = decodeOrReject(() => decodeDiscoveryRequest(body));
       const request = { isProposal, address: senderAddress(address, fromHost) };
       return andThen(
@@ -99,20 +99,20 @@ export class Introductions {
         encodeDiscoveryReply,
       );
     });
-    this.#transport.handle(membershipKinds.introduce, ({ from, fromHost, body }) => {
+    this.#transport.handle(peerKinds.introduce, ({ from, fromHost, body }) => {
       const introduction = decodeOrReject(() => decodeIntroduction(body));
       const { host, peerPort: port } = introduction.info;
       this.#current.onContacted?.(from, introduction, senderAddress({ host, port }, fromHost));
       this.#current.onIntroduction(from, introduction, undefined);
       return encodeIntroduction(this.#current.introduction(from));
     });
-    this.#transport.handle(membershipKinds.offer, ({ from, body }) =>
+    this.#transport.handle(peerKinds.offerRing, ({ from, body }) =>
       this.#current.handleOffer(
         from,
         decodeOrReject(() => decodeRingOffer(Buffer.from(body))),
       ),
     );
-    this.#transport.handle(membershipKinds.join, ({ from, fromHost, body }) =>
+    this.#transport.handle(peerKinds.joinRing, ({ from, fromHost, body }) =>
       this.#current.handleJoin(
         decodeOrReject(() => decodeJoinRequest(body)),
         from,
@@ -149,7 +149,7 @@ export class Introductions {
   exchange(peer: PeerId): Deferred<void> {
     const body = encodeIntroduction(this.#current.introduction(peer, this.#connected.get(peer)));
     return this.#transport
-      .call(peer, membershipKinds.introduce, body, introductionTimeoutMs)
+      .call(peer, peerKinds.introduce, body, introductionTimeoutMs)
       .then((reply) => {
         this.#current.onIntroduction(peer, decodeIntroduction(reply), this.#connected.get(peer));
       });
@@ -158,7 +158,7 @@ export class Introductions {
   discover(peer: PeerId, request: DiscoveryRequest): Deferred<DiscoveryReply> {
     const body = encodeDiscoveryRequest(request);
     return this.#transport
-      .call(peer, membershipKinds.discover, body, discoverTimeoutMs)
+      .call(peer, peerKinds.discover, body, discoverTimeoutMs)
       .then(decodeDiscoveryReply);
   }
 

@@ -15,10 +15,10 @@ import type { Deferred, MaybePromise } from '../../base/maybe-promise.ts';
 import type { Timer } from '../../base/runtime/interfaces.ts';
 import type { MembershipChange } from '../../model/ring/layout-changes.ts';
 import type { Member } from '../gossip/member.ts';
+import { peerKinds } from '../transport/peer-messages.ts';
 import { PeerError, type PeerId, type Transport } from '../transport/transport.ts';
 import { checkRingSettings, IdentityError } from './identity.ts';
 import { encodeJoinRequest, type JoinRequest } from './introduction.ts';
-import { membershipKinds } from './peer-kinds.ts';
 import type { RingChanges, RingChangesDeps } from './ring-changes.ts';
 
 export interface JoinAdmissionDeps extends Omit<RingChangesDeps, 'consensus'> {
@@ -95,7 +95,7 @@ export class JoinAdmission {
     const proposer = this.#proposer();
     if (from === request.id && proposer !== topology.selfId) {
       const body = encodeJoinRequest({ ...request, info });
-      return transport.call(proposer, membershipKinds.join, body, forwardTimeoutMs).then(
+      return transport.call(proposer, peerKinds.joinRing, body, forwardTimeoutMs).then(
         () => emptyBytes,
         (error: unknown) => {
           if (!(error instanceof PeerError)) throw error;

@@ -7,6 +7,7 @@
  * loses the decision cannot vote against it. A member that has accepted a proposal and sees no
  * decision completes the ballot itself, so a crashed proposer leaves nothing undecided.
  */
+
 import { assert } from '../../base/assert.ts';
 import { peerErrorTexts } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
@@ -14,6 +15,7 @@ import { andThen, Deferred, type MaybePromise, noop } from '../../base/maybe-pro
 import type { System, Timer } from '../../base/runtime/interfaces.ts';
 import { encodeLayout, type Layout } from '../../model/ring/layout.ts';
 import type { Store } from '../../storage/engine/store.ts';
+import { peerKinds } from '../transport/peer-messages.ts';
 import type { PeerId, Transport } from '../transport/transport.ts';
 import {
   type BallotReply,
@@ -28,7 +30,6 @@ import {
 } from './ballot-messages.ts';
 import { readMirrored, sealMirrored, writeSynced } from './mirrored-rows.ts';
 import { type Acceptor, freshAcceptor, handleAccept, handlePrepare } from './paxos.ts';
-import { membershipKinds } from './peer-kinds.ts';
 import { ballotTimeoutMs, changeInProgressError, LayoutProposer } from './proposer.ts';
 import { ballotRow } from './ring-rows.ts';
 
@@ -82,7 +83,7 @@ export class LayoutConsensus {
   start(): void {
     if (this.#isRunning) return;
     this.#isRunning = true;
-    this.#transport.handle(membershipKinds.ballot, ({ from, body }) =>
+    this.#transport.handle(peerKinds.layoutBallot, ({ from, body }) =>
       this.#handleRequest(from, body),
     );
     this.#scheduleCompletion();
@@ -144,7 +145,7 @@ export class LayoutConsensus {
     const body = encodeBallotRequest({ kind: 'decided', version, proposal: decided });
     for (const peer of new Set([...before, ...members])) {
       if (peer === this.#options.self) continue;
-      this.#transport.call(peer, membershipKinds.ballot, body, ballotTimeoutMs).listen(noop, noop);
+      this.#transport.call(peer, peerKinds.layoutBallot, body, ballotTimeoutMs).listen(noop, noop);
     }
   }
 

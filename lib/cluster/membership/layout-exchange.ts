@@ -6,14 +6,13 @@
  * a network partition. A node that detects this logs it and accepts no layouts from that peer,
  * because only the operator can decide which side to discard.
  */
+
 import { emptyBytes } from '../../base/bytes.ts';
-import { peerErrorTexts } from '../../base/error-codes.ts';
-import { RedisError } from '../../base/errors.ts';
 import type { Deferred } from '../../base/maybe-promise.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import { type Layout, layoutFingerprint } from '../../model/ring/layout.ts';
+import { peerKinds } from '../transport/peer-messages.ts';
 import type { PeerId, Transport } from '../transport/transport.ts';
-import { membershipKinds } from './peer-kinds.ts';
 import { decodeRingTable, encodeRingTable, type RingTable } from './ring-table.ts';
 import type { Topology } from './topology.ts';
 
@@ -35,10 +34,7 @@ export class LayoutExchange {
   }
 
   start(): void {
-    this.#transport.handle(membershipKinds.layouts, ({ from }) => {
-      if (!this.#topology.isKnown(from)) throw new RedisError(peerErrorTexts.notMember);
-      return encodeRingTable(this.#topology.table);
-    });
+    this.#transport.handle(peerKinds.fetchLayouts, () => encodeRingTable(this.#topology.table));
   }
 
   /** The fingerprint of the newest layout, for gossip. */
@@ -60,7 +56,7 @@ export class LayoutExchange {
     const inFlight = this.#fetches.get(peer);
     if (inFlight !== undefined) return inFlight;
     const done: Deferred<void> = this.#transport
-      .call(peer, membershipKinds.layouts, emptyBytes, timeoutMs)
+      .call(peer, peerKinds.fetchLayouts, emptyBytes, timeoutMs)
       .then((body) => {
         const table = decodeRingTable(body);
         this.#compare(peer, table);

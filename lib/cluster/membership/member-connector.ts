@@ -18,6 +18,7 @@ import type { System } from '../../base/runtime/interfaces.ts';
 import { partitionsOwned } from '../../model/ring/preference-list.ts';
 import type { Member } from '../gossip/member.ts';
 import type { MemberInfo } from '../gossip/member-info.ts';
+import { peerKinds } from '../transport/peer-messages.ts';
 import {
   type PeerAddress,
   PeerError,
@@ -27,7 +28,6 @@ import {
 import type { MemberAddresses } from './addresses.ts';
 import { encodeRingOffer, type Introduction, type JoinRequest, ringTagOf } from './introduction.ts';
 import type { MembershipPhase } from './introductions.ts';
-import { membershipKinds } from './peer-kinds.ts';
 import type { RingMembership } from './ring-rows.ts';
 import { addressKey } from './seeds.ts';
 import type { Topology } from './topology.ts';
@@ -242,7 +242,7 @@ export class MemberConnector implements MembershipPhase {
       ring: { ...table, pending: owned.filter((partition) => !held.has(partition)) },
     });
     const member = this.#addresses.of(peer)?.name ?? peer;
-    this.#transport.call(peer, membershipKinds.offer, body, offerTimeoutMs).listen(
+    this.#transport.call(peer, peerKinds.offerRing, body, offerTimeoutMs).listen(
       () => {
         this.#offering.delete(peer);
         this.#behind.delete(peer);

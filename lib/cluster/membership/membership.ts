@@ -106,7 +106,7 @@ export class Membership {
     this.#bootEpoch = bootEpoch;
     this.servingState = new ServingState(system.log);
     const isKnown = (id: PeerId): boolean => topology.isKnown(id);
-    this.nonces = new BootNonces(transport, store.bootNonce, isKnown);
+    this.nonces = new BootNonces(transport, store.bootNonce);
     this.health = new PeerHealth(transport, system, {
       silenceMs: options.silenceMs,
       ping: () => options.ping(),

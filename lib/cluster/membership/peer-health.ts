@@ -9,10 +9,10 @@ import { peerErrorTexts } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import type { System, Timer } from '../../base/runtime/interfaces.ts';
 import type { PeerStatus } from '../gossip/member.ts';
+import { peerKinds } from '../transport/peer-messages.ts';
 import { PeerError, type PeerId, type Transport } from '../transport/transport.ts';
 import { MinRoundTrip } from './min-round-trip.ts';
 import { healthTickMs, PeerHealthCore } from './peer-health-core.ts';
-import { membershipKinds } from './peer-kinds.ts';
 
 export interface PeerHealthOptions {
   /** A peer that sends nothing for this long is marked down. */
@@ -108,7 +108,7 @@ export class PeerHealth {
    */
   start(): void {
     if (this.#timer !== undefined) return;
-    this.#transport.handle(membershipKinds.ping, ({ from, body, ageMs }) => {
+    this.#transport.handle(peerKinds.ping, ({ from, body, ageMs }) => {
       const peer = this.#byId.get(from);
       if (peer === undefined) throw new RedisError(peerErrorTexts.notMember);
       peer.hasPinged = true;
@@ -217,7 +217,7 @@ export class PeerHealth {
     peer.pingedAtMs = sentAtMs;
     peer.isPingPending = true;
     const ping = this.#options.ping();
-    this.#transport.call(peer.id, membershipKinds.ping, ping, pingTimeoutMs).listen(
+    this.#transport.call(peer.id, peerKinds.ping, ping, pingTimeoutMs).listen(
       (body) => {
         peer.isPingPending = false;
         const nowMs = this.#system.clock.monotonicMs();

@@ -14,11 +14,13 @@
  * Invariant: this node persists its own promise before sending a ballot, so a ballot is never
  * reused after a crash.
  */
+
 import { assert } from '../../base/assert.ts';
 import { decodeErrorCode } from '../../base/error-codes.ts';
 import { RedisError, StoreError } from '../../base/errors.ts';
 import { Deferred, type MaybePromise, runWithCallbacks } from '../../base/maybe-promise.ts';
 import type { System, Timer } from '../../base/runtime/interfaces.ts';
+import { peerKinds } from '../transport/peer-messages.ts';
 import { PeerError, type PeerId, type Transport } from '../transport/transport.ts';
 import {
   type BallotReply,
@@ -28,7 +30,6 @@ import {
   type Proposal,
 } from './ballot-messages.ts';
 import { majorityOf, ProposerCore } from './paxos.ts';
-import { membershipKinds } from './peer-kinds.ts';
 
 export const changeInProgressError = 'ERR another change is in progress';
 
@@ -173,7 +174,7 @@ export class LayoutProposer {
   #request(acceptor: PeerId, request: BallotRequest, body: Buffer): MaybePromise<BallotReply> {
     if (acceptor === this.#options.self) return this.#options.vote(request);
     return this.#transport
-      .call(acceptor, membershipKinds.ballot, body, ballotTimeoutMs)
+      .call(acceptor, peerKinds.layoutBallot, body, ballotTimeoutMs)
       .then(decodeBallotReply);
   }
 

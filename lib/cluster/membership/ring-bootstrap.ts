@@ -18,6 +18,7 @@ import type { Store } from '../../storage/engine/store.ts';
 import { liveKeysCounter } from '../../storage/records/counters.ts';
 import { maxDatabases } from '../../storage/records/flush-timestamps.ts';
 import type { MemberInfo } from '../gossip/member-info.ts';
+import { peerKinds } from '../transport/peer-messages.ts';
 import {
   type PeerAddress,
   PeerError,
@@ -39,7 +40,6 @@ import { encodeJoinRequest, type JoinRequest } from './introduction.ts';
 import { Introductions } from './introductions.ts';
 import { MemberConnector, singleNodeHost } from './member-connector.ts';
 import { MetadataLostError } from './mirrored-rows.ts';
-import { membershipKinds } from './peer-kinds.ts';
 import { RingFormation } from './ring-formation.ts';
 import {
   deleteStoredRing,
@@ -239,7 +239,7 @@ export class RingBootstrap {
 
   #join(peer: PeerId, request: JoinRequest): Deferred<unknown> {
     const body = encodeJoinRequest(request);
-    return this.#deps.transport.call(peer, membershipKinds.join, body, joinTimeoutMs);
+    return this.#deps.transport.call(peer, peerKinds.joinRing, body, joinTimeoutMs);
   }
 
   /** Idempotent. If `establish` is still waiting for a ring, it is left unresolved. */

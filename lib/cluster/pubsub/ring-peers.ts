@@ -7,14 +7,13 @@
  * once that member has its subscriptions. The member does it after its own link or a batch has
  * failed.
  */
+
 import type { ByteWriter } from '../../base/byte-writer.ts';
-import { peerErrorTexts } from '../../base/error-codes.ts';
-import { RedisError } from '../../base/errors.ts';
 import { type Deferred, isPromise, type MaybePromise, noop } from '../../base/maybe-promise.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
+import { peerKinds } from '../transport/peer-messages.ts';
 import type { PeerId, PeerRequest, Transport } from '../transport/transport.ts';
 import { invalidateAllMessage, invalidationTopic, type PublishKind } from './channels.ts';
-import { pubsubKinds } from './peer-kinds.ts';
 import type { PubSub, PubSubPeers } from './pubsub.ts';
 import {
   appendPublished,
@@ -31,8 +30,8 @@ import { deliverToSubscribers, type Topic } from './topics.ts';
 export interface RingMembers {
   /** Returns the IDs of the other members. */
   ids(): Iterable<PeerId>;
-  isMember(id: PeerId): boolean;
   /** True if the member is up, in which case a new subscription waits for its acknowledgement. */
+  isMember(id: PeerId): boolean;
   isUp(id: PeerId): boolean;
 }
 
@@ -72,8 +71,8 @@ export class RingPubSubPeers implements PubSubPeers {
 
   start(): void {
     const transport = this.#transport;
-    transport.handle(pubsubKinds.subscriptions, (request) => this.#handleSubscriptions(request));
-    transport.handle(pubsubKinds.publish, (request) => this.#handlePublish(request));
+    transport.handle(peerKinds.subscriptions, (request) => this.#handleSubscriptions(request));
+    transport.handle(peerKinds.publish, (request) => this.#handlePublish(request));
     transport.onConnected((peer) => {
       this.#feedOf(peer).resync();
       this.#invalidateRemoteCaches(peer);
@@ -150,7 +149,7 @@ export class RingPubSubPeers implements PubSubPeers {
   #sendBatch(member: PeerId, batch: ByteWriter): void {
     this.#batches.delete(member);
     const body = finishPublishBatch(batch);
-    const reply = this.#transport.call(member, pubsubKinds.publish, body, timeoutMs);
+    const reply = this.#transport.call(member, peerKinds.publish, body, timeoutMs);
     this.#inFlight.add(reply);
     const ended = (): void => void this.#inFlight.delete(reply);
     reply.listen(ended, () => {
@@ -198,7 +197,7 @@ export class RingPubSubPeers implements PubSubPeers {
       onResynced: () => this.#invalidateLocalCaches(peer),
       send: (isReset, counts) => {
         const body = encodeSubscriptions({ sequence: this.#nextSequence(), isReset, counts });
-        return this.#transport.call(peer, pubsubKinds.subscriptions, body, timeoutMs);
+        return this.#transport.call(peer, peerKinds.subscriptions, body, timeoutMs);
       },
     });
     this.#feeds.set(peer, feed);
@@ -215,7 +214,6 @@ export class RingPubSubPeers implements PubSubPeers {
   }
 
   #handleSubscriptions({ from, body }: PeerRequest): Buffer {
-    this.#checkMember(from);
     const { sequence, isReset, counts } = decodeSubscriptions(body);
     if (this.#isStale(`subscriptions ${from}`, sequence)) return ack;
     const { topics } = this.#pubsub;
@@ -225,7 +223,6 @@ export class RingPubSubPeers implements PubSubPeers {
   }
 
   #handlePublish({ from, body }: PeerRequest): Buffer {
-    this.#checkMember(from);
     const { sequence, messages } = decodePublishBatch(body);
     if (this.#isStale(`publish ${from}`, sequence)) return ack;
     const { topics } = this.#pubsub;
@@ -233,10 +230,6 @@ export class RingPubSubPeers implements PubSubPeers {
       deliverToSubscribers(topics.matching(kind, channel), channel, message, 'elsewhere');
     }
     return ack;
-  }
-
-  #checkMember(from: PeerId): void {
-    if (!this.#members.isMember(from)) throw new RedisError(peerErrorTexts.notMember);
   }
 
   /** True if the same or a later message from that process has already been received. */

@@ -5,10 +5,9 @@
  */
 
 import { emptyBytes } from '../../base/bytes.ts';
-import { peerErrorTexts } from '../../base/error-codes.ts';
-import { RedisError } from '../../base/errors.ts';
 import type { System, Timer } from '../../base/runtime/interfaces.ts';
 import type { SlotMapMember } from '../../model/ring/slot-map.ts';
+import { peerKinds } from '../transport/peer-messages.ts';
 import { isTransientError, type PeerId, type Transport } from '../transport/transport.ts';
 import {
   isMasterAvailable,
@@ -18,7 +17,6 @@ import {
   type Vote,
   type Votes,
 } from './election-core.ts';
-import { sentinelKinds } from './peer-kinds.ts';
 import {
   decodeSentinelStatus,
   encodeSentinelStatus,
@@ -52,7 +50,6 @@ export interface MasterElectionDeps {
   readonly selfId: PeerId;
   readonly ports: SentinelPorts;
   members(): readonly SlotMapMember[];
-  isMember(id: PeerId): boolean;
   isUp(id: PeerId): boolean;
   /** True if this node is fit to be the master. */
   canServe(): boolean;
@@ -60,7 +57,7 @@ export interface MasterElectionDeps {
 
 /** Tells peers that this node has no Sentinel port. */
 export function abstainFromElection(transport: Transport): void {
-  transport.handle(sentinelKinds.status, () => emptyBytes);
+  transport.handle(peerKinds.sentinelStatus, () => emptyBytes);
 }
 
 export class MasterElection {
@@ -82,8 +79,7 @@ export class MasterElection {
     this.#deps = deps;
     this.#run = deps.system.random.u48();
     this.#ports.set(deps.selfId, deps.ports);
-    deps.transport.handle(sentinelKinds.status, ({ from, body }) => {
-      if (!deps.isMember(from)) throw new RedisError(peerErrorTexts.notMember);
+    deps.transport.handle(peerKinds.sentinelStatus, ({ from, body }) => {
       this.#receive(from, decodeSentinelStatus(body));
       return this.#encodeStatus();
     });
@@ -153,7 +149,7 @@ export class MasterElection {
   async #exchange(id: PeerId, body: Buffer): Promise<void> {
     try {
       const status = await this.#deps.transport
-        .call(id, sentinelKinds.status, body, exchangeTimeoutMs)
+        .call(id, peerKinds.sentinelStatus, body, exchangeTimeoutMs)
         .then((reply) => (reply.length === 0 ? undefined : decodeSentinelStatus(reply)));
       this.#receive(id, status);
     } catch (error) {

@@ -31,6 +31,7 @@ import {
 import { maxRequestKind } from './peer-frames.ts';
 import { type LinkContext, PeerLink } from './peer-link.ts';
 import { PeerLogLimiter } from './peer-log-limiter.ts';
+import { peerMessageOf } from './peer-messages.ts';
 import { advertiseProtocol, maxPeerProtocol, minPeerProtocol } from './peer-protocol.ts';
 import type { PeerSecurity } from './peer-security.ts';
 import type { Listener, Socket, SocketEvents, Sockets } from './sockets.ts';
@@ -39,6 +40,7 @@ import type {
   OutdatedPeerListener,
   PartListener,
   PeerAddress,
+  PeerGuard,
   PeerId,
   PeerRequestHandler,
   SentCounts,
@@ -93,6 +95,7 @@ export class PeerTransport implements Transport {
   #dirtyLinks: PeerLink[] = [];
   #beforeFlush: (() => void)[] = [];
   #isFlushDue = false;
+  #guard: PeerGuard | undefined;
   #nodeId: Buffer | undefined;
   #listeners: readonly Listener[] = [];
   #port = 0;
@@ -214,7 +217,15 @@ export class PeerTransport implements Transport {
   handle(kind: number, handler: PeerRequestHandler): void {
     assert(kind >= 1 && kind <= maxRequestKind, 'a request kind must be in 1..200');
     assert(this.#handlers[kind] === undefined, 'a request kind must have only one handler');
-    this.#handlers[kind] = handler;
+    const access = peerMessageOf(kind)?.access ?? 'open';
+    this.#handlers[kind] = (request) => {
+      if (access !== 'open') this.#guard?.(request.from, access);
+      return handler(request);
+    };
+  }
+
+  setGuard(guard: PeerGuard): void {
+    this.#guard = guard;
   }
 
   dial(address: PeerAddress): void {

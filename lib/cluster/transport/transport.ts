@@ -26,6 +26,7 @@ import {
 } from '../../base/errors.ts';
 import type { Deferred, MaybePromise } from '../../base/maybe-promise.ts';
 import type { BusyPeriods } from './busy-periods.ts';
+import type { PeerAccess } from './peer-messages.ts';
 
 export type PeerId = string;
 
@@ -129,6 +130,9 @@ export type PartListener = (body: Buffer) => void;
  */
 export type PeerRequestHandler = (request: PeerRequest) => MaybePromise<Buffer>;
 
+/** Throws a `RedisError` if the peer's request must not reach its handler. */
+export type PeerGuard = (from: PeerId, access: Exclude<PeerAccess, 'open'>) => void;
+
 /** `dialled` is the peer's address as `host:port`, or undefined if the peer opened the link. */
 export type OutdatedPeerListener = (peer: PeerId, dialled: string | undefined) => void;
 
@@ -157,11 +161,10 @@ export interface Transport {
   /** Closes all links. Calls in flight fail with `lost`. */
   stop(): Promise<void>;
 
-  /**
-   * Registers the handler for a request kind in 1..200. Higher kinds are reserved for the
-   * transport.
-   */
+  /** Registers the handler for a kind of request (peer-messages.ts). */
   handle(kind: number, handler: PeerRequestHandler): void;
+  /** Sets the check that precedes the handlers of all requests that are not open to every node. */
+  setGuard(guard: PeerGuard): void;
 
   /**
    * Keeps a link to this address, reconnecting with backoff. Repeated calls have no effect.

@@ -5,12 +5,12 @@
 
 import { RedisError } from '../../base/errors.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import { isTransientError, type Transport } from '../../cluster/transport/transport.ts';
 import type { DataSize } from '../../replication/eviction/policy.ts';
 import type { MemberSize } from '../core/deps.ts';
 import { decodeImportMessage, encodeImportState, type ImportMessage } from './import-state.ts';
 
-const importStateKind = 91;
 const timeoutMs = 2000;
 
 export interface ImportPeers {
@@ -36,7 +36,8 @@ export class ImportExchange {
   constructor(peers: ImportPeers, endpoint: ImportEndpoint) {
     this.#peers = peers;
     this.#endpoint = endpoint;
-    peers.transport.handle(importStateKind, async ({ from, body }) => {
+    peers.transport.handle(peerKinds.importState, async ({ from, body }) => {
+      // A removed member stays known to the ring until the layout change has finished.
       if (!this.#isMember(from)) throw new RedisError('ERR the node is not a member of the ring');
       await this.#receive(from, body);
       return encodeImportState(endpoint.message());
@@ -93,7 +94,7 @@ export class ImportExchange {
     if (ring.isDown(member)) return false;
     try {
       const id = ring.idOf(member);
-      const reply = transport.call(id, importStateKind, body, timeoutMs);
+      const reply = transport.call(id, peerKinds.importState, body, timeoutMs);
       await reply.then((bytes) => this.#receive(id, bytes));
       return true;
     } catch (error) {

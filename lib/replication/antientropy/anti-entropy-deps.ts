@@ -35,8 +35,8 @@ export interface AntiEntropyDeps {
   readonly reader: LeafReader;
   readonly counts: SyncCounts;
   readonly ring: AntiEntropyRing;
-  /** Throws a RedisError if `peer` is not a ring member. */
-  requireMember(peer: PeerId): void;
+  /** Throws a `RedisError` while this node's disk may be an outdated copy. */
+  requireVerifiedDisk(): void;
   /**
    * Merges a record in both directions, so that both nodes hold the same version. Fails with a
    * PeerError.

@@ -9,6 +9,7 @@ import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { hash64Equals } from '../../base/keyed-hash.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import type { PeerId, PeerRequestHandler } from '../../cluster/transport/transport.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import type { AntiEntropyDeps } from './anti-entropy-deps.ts';
@@ -20,7 +21,6 @@ import {
 } from './exchange.ts';
 import type { LeafRecords } from './leaf-reader.ts';
 import { leavesPerSlot } from './leaves.ts';
-import { antiEntropyKinds } from './peer-kinds.ts';
 import {
   decodeLeafRequest,
   decodeLeafSegmentRequest,
@@ -61,7 +61,7 @@ export class ExchangeService {
 
   start(): void {
     const { trees, ring } = this.#deps;
-    this.#handle(antiEntropyKinds.roots, (body) => {
+    this.#handle(peerKinds.roots, (body) => {
       const { version, items } = decodeTreeHashRequest(body, 1, partitionsPerRequest);
       this.#checkReady(version);
       const slotsPerPartition = slotCount / ring.partitions;
@@ -81,7 +81,7 @@ export class ExchangeService {
         })),
       );
     });
-    this.#handle(antiEntropyKinds.leaves, (body) => {
+    this.#handle(peerKinds.leaves, (body) => {
       const { version, items } = decodeTreeHashRequest(body, leavesPerSlot, slotsPerRequest);
       this.#checkReady(version);
       return encodeLeafMasks(
@@ -93,12 +93,12 @@ export class ExchangeService {
         ),
       );
     });
-    this.#handle(antiEntropyKinds.records, (body) => {
+    this.#handle(peerKinds.leafRecords, (body) => {
       const { version, leaves } = decodeLeafRequest(body, leavesPerRequest);
       this.#checkReady(version);
       return this.#summarizeLeaves(leaves);
     });
-    this.#handle(antiEntropyKinds.leafSegment, (body) => {
+    this.#handle(peerKinds.leafSegment, (body) => {
       const request = decodeLeafSegmentRequest(body);
       this.#checkReady(request.version);
       return this.#summarizeSegment(request);
@@ -130,9 +130,9 @@ export class ExchangeService {
   }
 
   #handle(kind: number, handler: (body: Buffer, from: PeerId) => MaybePromise<Buffer>): void {
-    const { transport, requireMember } = this.#deps;
+    const { transport, requireVerifiedDisk } = this.#deps;
     const handle: PeerRequestHandler = ({ from, body }) => {
-      requireMember(from);
+      requireVerifiedDisk();
       if (this.partner !== undefined && this.partner !== from) {
         throw new RedisError('ERR another anti-entropy exchange is in progress');
       }

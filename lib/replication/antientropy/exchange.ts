@@ -12,13 +12,13 @@
 import { CodecError } from '../../base/byte-reader.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
 import { hash64Equals } from '../../base/keyed-hash.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import { isTransientError, PeerError, type PeerId } from '../../cluster/transport/transport.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { AntiEntropyDeps } from './anti-entropy-deps.ts';
 import { type LeafEntry, type LeafRecords, leafKeyRange, xorHashInto } from './leaf-reader.ts';
 import { leavesPerSlot } from './leaves.ts';
-import { antiEntropyKinds } from './peer-kinds.ts';
 import {
   decodeDifferingPartitions,
   decodeLeafMasks,
@@ -112,10 +112,7 @@ export class AntiEntropyExchange {
     const items = partitions.map((at) => {
       return { at, hashes: [trees.root(at * slotsPerPartition, (at + 1) * slotsPerPartition)] };
     });
-    const body = await this.#request(
-      antiEntropyKinds.roots,
-      encodeTreeHashRequest({ version, items }),
-    );
+    const body = await this.#request(peerKinds.roots, encodeTreeHashRequest({ version, items }));
     return decodeDifferingPartitions(body, slotsPerPartition).flatMap(({ at, hashes }) => {
       return differingIndexes(hashes, (part) => trees.slot(at * slotsPerPartition + part)).map(
         (part) => at * slotsPerPartition + part,
@@ -132,10 +129,7 @@ export class AntiEntropyExchange {
       );
       return { at, hashes: leafIndexes.map((leaf) => trees.leaf(leaf)) };
     });
-    const body = await this.#request(
-      antiEntropyKinds.leaves,
-      encodeTreeHashRequest({ version, items }),
-    );
+    const body = await this.#request(peerKinds.leaves, encodeTreeHashRequest({ version, items }));
     return decodeLeafMasks(body, slots.length).flatMap((mask, at) =>
       setBits(mask).map((part) => (slots[at] ?? 0) * leavesPerSlot + part),
     );
@@ -151,7 +145,7 @@ export class AntiEntropyExchange {
     while (remaining.length > 0) {
       const requested = remaining.slice(0, leavesPerRequest);
       const body = await this.#request(
-        antiEntropyKinds.records,
+        peerKinds.leafRecords,
         encodeLeafRequest(version, requested),
       );
       const summaries = decodeLeafSummaries(body);
@@ -199,7 +193,7 @@ export class AntiEntropyExchange {
     for (let { from } = leafKeyRange(leaf); from.compare(to) < 0; ) {
       const { end, hash } = await reader.sum({ from, to });
       const request = encodeLeafSegmentRequest({ version, from, to: end, hash });
-      const theirs = decodeLeafSegment(await this.#request(antiEntropyKinds.leafSegment, request));
+      const theirs = decodeLeafSegment(await this.#request(peerKinds.leafSegment, request));
       if (theirs === undefined) {
         xorHashInto(sum, hash);
         from = end;

@@ -1,10 +1,10 @@
 /** Sends reaper requests to all owners of a set of records. Fails unless every owner responds. */
 
 import { RedisError } from '../../base/errors.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import type { PeerId } from '../../cluster/transport/transport.ts';
 import type { ShareReport } from '../../model/counters/folding.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
-import { antiEntropyKinds } from './peer-kinds.ts';
 import type { ReaperDeps } from './reaper-deps.ts';
 import {
   decodeShareReport,
@@ -32,26 +32,20 @@ export class ReaperClient {
   agreed(owners: readonly PeerId[], entries: readonly PurgeEntry[]): Promise<PurgeEntry[]> {
     const runLocally = (batch: readonly PurgeEntry[]): Promise<Buffer> =>
       this.#service.confirm(batch);
-    return this.#agreed(owners, entries, antiEntropyKinds.confirm, encodePurgeEntries, runLocally);
+    return this.#agreed(owners, entries, peerKinds.confirmDead, encodePurgeEntries, runLocally);
   }
 
   /** Like `agreed`, but for whole Merkle tree leaves, which is much cheaper for the owners. */
   agreedLeaves(owners: readonly PeerId[], leaves: readonly LeafHash[]): Promise<LeafHash[]> {
     const runLocally = (batch: readonly LeafHash[]): Promise<Buffer> =>
       this.#service.confirmLeaves(batch);
-    return this.#agreed(
-      owners,
-      leaves,
-      antiEntropyKinds.confirmLeaves,
-      encodeLeafHashes,
-      runLocally,
-    );
+    return this.#agreed(owners, leaves, peerKinds.confirmLeaves, encodeLeafHashes, runLocally);
   }
 
   async shareReports(owners: readonly PeerId[], recordKey: RecordKey): Promise<ShareReport[]> {
     const body = encodeSharesRequest(this.#deps.ring.version, recordKey);
     const runLocally = (): Promise<Buffer> => this.#service.reportShares(recordKey);
-    const responses = await this.#callAll(owners, antiEntropyKinds.shares, body, runLocally);
+    const responses = await this.#callAll(owners, peerKinds.counterShares, body, runLocally);
     return responses.map(decodeShareReport);
   }
 

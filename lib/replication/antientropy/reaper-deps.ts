@@ -47,8 +47,6 @@ export interface ReaperDeps {
   elementVersions(recordKey: RecordKey): Promise<VersionVector>;
   /** Runs a transaction that folds a counter's shares. */
   foldCounter(recordKey: RecordKey, fold: Fold): Promise<void>;
-  /** Throws a RedisError if `peer` is not a ring member. */
-  requireMember(peer: PeerId): void;
   /**
    * Returns a bitmap of the slots in which this node has held a hint, or a record that it does not
    * own, since `sinceMs`.

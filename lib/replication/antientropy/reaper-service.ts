@@ -6,6 +6,7 @@ import type { Hash64 } from '../../base/keyed-hash.ts';
 import { hash64Equals } from '../../base/keyed-hash.ts';
 import { noop } from '../../base/maybe-promise.ts';
 import { expiryTimeMs } from '../../base/runtime/expiry-time.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import type { PeerRequestHandler } from '../../cluster/transport/transport.ts';
 import { prunableDots, siblingKind } from '../../model/causal/record.ts';
 import {
@@ -28,7 +29,6 @@ import {
   readRecord,
   versionVectorIn,
 } from '../../storage/records/stored-record.ts';
-import { antiEntropyKinds } from './peer-kinds.ts';
 import type { ReaperDeps } from './reaper-deps.ts';
 import {
   deadRecordActions,
@@ -73,16 +73,14 @@ export class ReaperService {
   }
 
   start(): void {
-    this.#handle(antiEntropyKinds.confirm, decodePurgeEntries, (entries) => this.confirm(entries));
-    this.#handle(antiEntropyKinds.purge, decodePurgeEntries, (entries) => this.purge(entries));
-    this.#handle(antiEntropyKinds.recentStrays, decodePurgeEntries, () => this.recentStraySlots());
-    this.#handle(antiEntropyKinds.strays, decodePurgeEntries, () => this.straySlots());
-    this.#handle(antiEntropyKinds.shares, decodeSharesRequest, ([recordKey]) =>
+    this.#handle(peerKinds.confirmDead, decodePurgeEntries, (entries) => this.confirm(entries));
+    this.#handle(peerKinds.purge, decodePurgeEntries, (entries) => this.purge(entries));
+    this.#handle(peerKinds.recentStrays, decodePurgeEntries, () => this.recentStraySlots());
+    this.#handle(peerKinds.strays, decodePurgeEntries, () => this.straySlots());
+    this.#handle(peerKinds.counterShares, decodeSharesRequest, ([recordKey]) =>
       this.reportShares(recordKey as RecordKey),
     );
-    this.#handle(antiEntropyKinds.confirmLeaves, decodeLeafHashes, (leaves) =>
-      this.confirmLeaves(leaves),
-    );
+    this.#handle(peerKinds.confirmLeaves, decodeLeafHashes, (leaves) => this.confirmLeaves(leaves));
   }
 
   /**
@@ -339,9 +337,8 @@ export class ReaperService {
     decode: (body: Buffer) => ReaperRequest<T>,
     run: (entries: readonly T[]) => Promise<Buffer>,
   ): void {
-    const { transport, requireMember, ring } = this.#deps;
-    const handler: PeerRequestHandler = ({ from, body }) => {
-      requireMember(from);
+    const { transport, ring } = this.#deps;
+    const handler: PeerRequestHandler = ({ body }) => {
       const { version, entries } = decode(body);
       if (!ring.isLayoutStable || version !== ring.version) {
         throw new RedisError('ERR the ring layout is changing or differs on this node');

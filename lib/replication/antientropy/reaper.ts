@@ -33,6 +33,7 @@
  */
 
 import type { Timer } from '../../base/runtime/interfaces.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import { isTransientError, type PeerId } from '../../cluster/transport/transport.ts';
 import { SlotSet, slotSetBytes } from '../../model/ring/slot-set.ts';
 import { type CleanupIndexKind, parseCleanupIndexKey } from '../../storage/engine/keys.ts';
@@ -40,7 +41,6 @@ import { parseRecordKey, type RecordKey } from '../../storage/records/record-key
 import { processCleanupEntry } from '../../storage/replica/cleanup-entry.ts';
 import { CleanupIndexReader } from '../../storage/replica/cleanup-index-reader.ts';
 import { CounterFolder } from './counter-folder.ts';
-import { antiEntropyKinds } from './peer-kinds.ts';
 import type { ReaperClient } from './reaper-client.ts';
 import type { ReaperDeps } from './reaper-deps.ts';
 import {
@@ -304,7 +304,7 @@ export class Reaper {
    */
   async #purgeImmediate(): Promise<void> {
     if (this.#immediate.length === 0) return;
-    const strays = await this.#collectStraySlots(antiEntropyKinds.strays, () =>
+    const strays = await this.#collectStraySlots(peerKinds.strays, () =>
       this.#service.straySlots(),
     );
     await awaitAll(
@@ -346,7 +346,7 @@ export class Reaper {
     if (blocked.length > 0) this.#enqueue(batch, blocked);
     const runLocally = (): Promise<Buffer> => this.#service.purge(purgeable);
     if (purgeable.length > 0)
-      await this.#owners.broadcast(batch.owners, antiEntropyKinds.purge, purgeable, runLocally);
+      await this.#owners.broadcast(batch.owners, peerKinds.purge, purgeable, runLocally);
     // The elements are now covered, so their keys can be purged next.
     for (const { action, recordKey } of purgeable)
       if (action === 'end') this.#toRead.push({ recordKey });
@@ -372,9 +372,7 @@ export class Reaper {
   }
 
   #recentStraySlots(): Promise<SlotSet> {
-    return this.#collectStraySlots(antiEntropyKinds.recentStrays, () =>
-      this.#service.recentStraySlots(),
-    );
+    return this.#collectStraySlots(peerKinds.recentStrays, () => this.#service.recentStraySlots());
   }
 
   /**

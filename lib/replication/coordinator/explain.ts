@@ -4,6 +4,7 @@
  */
 
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { HintKind } from '../../storage/records/record-state.ts';
 import type { HintStore } from '../../storage/replica/hint-store.ts';
@@ -11,7 +12,6 @@ import type { Replica } from '../../storage/replica/replica.ts';
 import type { KeyExplanation } from './common/coordinator.ts';
 import type { PeerCallDeps, SlotHashes } from './common/deps.ts';
 import { headerForRead } from './common/message-header.ts';
-import { coordinatorKinds } from './common/peer-kinds.ts';
 import { queryAllMembers } from './common/query-members.ts';
 import { noReplicaVersion, readReplicaVersion } from './common/replica-version.ts';
 import { encodeReadRequest } from './reads/read-messages.ts';
@@ -44,7 +44,7 @@ export async function collectKeyReports(
 ): Promise<ReadonlyMap<number, KeyReport>> {
   const responses = await queryAllMembers(
     deps,
-    coordinatorKinds.explain,
+    peerKinds.explain,
     encodeFullReadRequest(deps, recordKey),
     {
       runLocally: () => localKeyReport(deps, recordKey),

@@ -1,13 +1,14 @@
 /** Implements WAIT for one key: computes a lower bound on the number of up-to-date replicas. */
+
 import { RedisError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import { emptyRecord, mergeRecords, type Record } from '../../model/causal/record.ts';
 import { coversDot } from '../../model/causal/version-vector.ts';
 import { holdsCollection, withoutFlushed } from '../../model/causal/visibility.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { PeerCallDeps } from './common/deps.ts';
-import { coordinatorKinds } from './common/peer-kinds.ts';
 import { queryAllMembers } from './common/query-members.ts';
 import { collectKeyReports, encodeFullReadRequest, type KeyReportDeps } from './explain.ts';
 import { decodeReadResponse } from './reads/read-messages.ts';
@@ -29,7 +30,7 @@ export async function countKeyReplicas(
   const targets = owners.map((owner) => ring.idBytesOf(owner));
   const responses = await queryAllMembers(
     deps,
-    coordinatorKinds.read,
+    peerKinds.read,
     encodeFullReadRequest(deps, recordKey),
     {
       runLocally: (): MaybePromise<Record | undefined> =>

@@ -5,9 +5,8 @@
 
 import { emptyBytes } from '../../base/bytes.ts';
 import { andThen } from '../../base/maybe-promise.ts';
-import type { PeerId, PeerRequestHandler } from '../../cluster/transport/transport.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
-import { coordinatorKinds } from './common/peer-kinds.ts';
 import { localKeyReport } from './explain.ts';
 import type { ElementServiceDeps } from './reads/element-service.ts';
 import { ElementService } from './reads/element-service.ts';
@@ -36,76 +35,39 @@ interface PeerServiceDeps
   readonly newestTimestamp: () => Timestamp;
 }
 
-/** The category of a peer request: read data, store a copy, or coordinate a write. */
-export type PeerRequestCategory = 'read' | 'keep' | 'coordinate';
-
-export interface PeerRequestGuard {
-  /** Throws a RedisError if this node does not currently accept such requests from that peer. */
-  checkAllowed(from: PeerId, category: PeerRequestCategory): void;
-}
-
-export class PeerService {
-  readonly #deps: PeerServiceDeps;
-  readonly #checkAllowed: PeerRequestGuard['checkAllowed'];
-
-  constructor(deps: PeerServiceDeps, guard: PeerRequestGuard) {
-    this.#deps = deps;
-    this.#checkAllowed = guard.checkAllowed;
-  }
-
-  /** Registers the message handlers. */
-  start(): void {
-    const { replica, scanner } = this.#deps;
-    const copies = new ReplicaWriteService(this.#deps);
-    const reads = new ReadService(this.#deps);
-    const elements = new ElementService(this.#deps);
-    this.#handle(coordinatorKinds.replicate, 'keep', (request) => copies.replicate(request));
-    this.#handle(coordinatorKinds.hint, 'keep', (request) => copies.hint(request, 'load-bearing'));
-    this.#handle(coordinatorKinds.partialHint, 'keep', (request) =>
-      copies.hint(request, 'partial'),
+/** Registers the message handlers. */
+export function serveReplicaRequests(deps: PeerServiceDeps): void {
+  const { replica, scanner, transport } = deps;
+  const copies = new ReplicaWriteService(deps);
+  const reads = new ReadService(deps);
+  const elements = new ElementService(deps);
+  transport.handle(peerKinds.replicate, (request) => copies.replicate(request));
+  transport.handle(peerKinds.hint, (request) => copies.hint(request, 'load-bearing'));
+  transport.handle(peerKinds.partialHint, (request) => copies.hint(request, 'partial'));
+  transport.handle(peerKinds.read, ({ body }) => reads.read(body));
+  transport.handle(peerKinds.compare, ({ body }) => reads.compare(body));
+  transport.handle(peerKinds.scan, ({ body }) =>
+    scanLocalPage(deps, decodeScan(body)).then(encodeScanPage),
+  );
+  transport.handle(peerKinds.count, ({ body }) =>
+    encodeKeyCounts(localKeyCounts(deps, decodeDatabase(body))),
+  );
+  transport.handle(peerKinds.randomKey, ({ body }) =>
+    scanner
+      .randomKey(decodeDatabase(body))
+      .then((key) => (key === undefined ? Buffer.of(0) : Buffer.concat([Buffer.of(1), key]))),
+  );
+  transport.handle(peerKinds.elements, ({ from, body }) => elements.handle(from, body));
+  transport.handle(peerKinds.newestTimestamp, () => encodeTimestamp(deps.newestTimestamp()));
+  transport.handle(peerKinds.flush, ({ body }) => {
+    const { dbs, timestamp } = decodeFlush(body);
+    return andThen(replica.flush(dbs, timestamp), () => emptyBytes);
+  });
+  transport.handle(peerKinds.slotHashes, ({ body }) => encodeLocalSlotHashes(deps, body));
+  transport.handle(peerKinds.explain, ({ body }) => {
+    const header = decodeReadRequest(body);
+    return localKeyReport(deps, header.recordKey).then((report) =>
+      Buffer.from(JSON.stringify(report)),
     );
-    this.#handle(coordinatorKinds.read, 'read', ({ body }) => reads.read(body));
-    this.#handle(coordinatorKinds.compare, 'read', ({ body }) => reads.compare(body));
-    this.#handle(coordinatorKinds.scan, 'read', ({ body }) =>
-      scanLocalPage(this.#deps, decodeScan(body)).then(encodeScanPage),
-    );
-    this.#handle(coordinatorKinds.count, 'read', ({ body }) =>
-      encodeKeyCounts(localKeyCounts(this.#deps, decodeDatabase(body))),
-    );
-    this.#handle(coordinatorKinds.randomKey, 'read', ({ body }) =>
-      scanner
-        .randomKey(decodeDatabase(body))
-        .then((key) => (key === undefined ? Buffer.of(0) : Buffer.concat([Buffer.of(1), key]))),
-    );
-    this.#handle(coordinatorKinds.elements, 'read', ({ from, body }) =>
-      elements.handle(from, body),
-    );
-    this.#handle(coordinatorKinds.newestTimestamp, 'read', () =>
-      encodeTimestamp(this.#deps.newestTimestamp()),
-    );
-    this.#handle(coordinatorKinds.flush, 'keep', ({ body }) => {
-      const { dbs, timestamp } = decodeFlush(body);
-      return andThen(replica.flush(dbs, timestamp), () => emptyBytes);
-    });
-    this.#handle(coordinatorKinds.slotHashes, 'read', ({ body }) =>
-      encodeLocalSlotHashes(this.#deps, body),
-    );
-    this.#handle(coordinatorKinds.explain, 'read', ({ body }) => {
-      const header = decodeReadRequest(body);
-      return localKeyReport(this.#deps, header.recordKey).then((report) =>
-        Buffer.from(JSON.stringify(report)),
-      );
-    });
-  }
-
-  /**
-   * Checks the sender first, so that unknown and removed nodes cannot change anything (invariant
-   * I24).
-   */
-  #handle(kind: number, category: PeerRequestCategory, handler: PeerRequestHandler): void {
-    this.#deps.transport.handle(kind, (request) => {
-      this.#checkAllowed(request.from, category);
-      return handler(request);
-    });
-  }
+  });
 }

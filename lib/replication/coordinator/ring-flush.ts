@@ -5,17 +5,18 @@
  * too few to accept writes meanwhile, or to be the only ones that hold a write. If a contacted
  * member does not acknowledge, the outcome is uncertain.
  */
+
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { RedisError } from '../../base/errors.ts';
 import { sleepFor } from '../../base/runtime/interfaces.ts';
 import { majorityOf } from '../../cluster/membership/paxos.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import { type Timestamp, timestampFromMs } from '../../model/causal/hybrid-clock.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { PeerCallDeps } from './common/deps.ts';
 import type { OperationCounts } from './common/operation-counts.ts';
-import { coordinatorKinds } from './common/peer-kinds.ts';
 import { queryAllMembers } from './common/query-members.ts';
 
 export interface FlushRequest {
@@ -54,7 +55,7 @@ export async function chooseFlushTimestamp(
     throw new RedisError('CLUSTERDOWN this node is not accepting writes; nothing was flushed');
   }
   requireMembers(deps, dbs, reachableMembers(deps));
-  const newest = await queryAllMembers(deps, coordinatorKinds.newestTimestamp, Buffer.alloc(0), {
+  const newest = await queryAllMembers(deps, peerKinds.newestTimestamp, Buffer.alloc(0), {
     runLocally: () => deps.newestTimestamp(),
     decode: decodeTimestamp,
     timeoutMs: settings().timeoutMs / 2,
@@ -77,7 +78,7 @@ export async function sendFlush(deps: FlushDeps, request: FlushRequest): Promise
   const reachable = reachableMembers(deps).length;
   // A member behind a broken link keeps writing, and learns of the flush from the others' pings.
   const isPropagated = reachable < ring.retained.length && sleepFor(system.timers, propagationMs);
-  const confirmed = await queryAllMembers(deps, coordinatorKinds.flush, encodeFlush(request), {
+  const confirmed = await queryAllMembers(deps, peerKinds.flush, encodeFlush(request), {
     runLocally: () => replica.flush(request.dbs, request.timestamp),
     decode: () => undefined,
     timeoutMs: settings().timeoutMs / 2,

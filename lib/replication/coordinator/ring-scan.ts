@@ -17,6 +17,7 @@ import { ByteWriter } from '../../base/byte-writer.ts';
 import { ownedCopy } from '../../base/bytes.ts';
 import { hashableKey } from '../../base/hashable.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import type { Layout } from '../../model/ring/layout.ts';
 import { SlotSet, slotSetBytes } from '../../model/ring/slot-set.ts';
 import { slotCount, slotOf } from '../../model/ring/slots.ts';
@@ -31,7 +32,6 @@ import {
 } from '../../storage/replica/scanner.ts';
 import type { DatabaseCounts, KeyScanPage } from './common/coordinator.ts';
 import type { OperationSettings, PeerCallDeps } from './common/deps.ts';
-import { coordinatorKinds } from './common/peer-kinds.ts';
 import { queryAllMembers, withDiskTimeout } from './common/query-members.ts';
 import { tooFewReplicasError } from './common/quorum-errors.ts';
 import { overlappingR } from './common/read-quorum-tracker.ts';
@@ -56,7 +56,7 @@ export async function scanRing(
 ): Promise<KeyScanPage> {
   const { ring, system } = deps;
   const { readLayout } = ring;
-  const responses = await queryAllMembers(deps, coordinatorKinds.scan, encodeScan(request), {
+  const responses = await queryAllMembers(deps, peerKinds.scan, encodeScan(request), {
     runLocally: () => scanLocalPage(deps, request),
     decode: decodeScanPage,
     timeoutMs: Math.max(0, deadlineMs - system.clock.monotonicMs()),
@@ -125,7 +125,7 @@ export async function countRingKeys(
   db: number,
 ): Promise<DatabaseCounts> {
   const { ring } = deps;
-  const responses = await queryAllMembers(deps, coordinatorKinds.count, Buffer.of(db), {
+  const responses = await queryAllMembers(deps, peerKinds.count, Buffer.of(db), {
     runLocally: () => localKeyCounts(deps, db),
     decode: decodeKeyCounts,
   });
@@ -180,7 +180,7 @@ export async function randomKeyOfRing(deps: RingScanDeps, db: number): Promise<B
       member === ring.self
         ? await withDiskTimeout(deps, timeoutMs, () => scanner.randomKey(db))
         : await transport
-            .call(ring.idOf(member), coordinatorKinds.randomKey, Buffer.of(db), timeoutMs)
+            .call(ring.idOf(member), peerKinds.randomKey, Buffer.of(db), timeoutMs)
             .then(
               (body) => (body[0] === 1 ? ownedCopy(body.subarray(1)) : undefined),
               () => undefined,

@@ -8,10 +8,10 @@
 
 import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import { SlotSet, slotSetBytes } from '../../model/ring/slot-set.ts';
 import type { HintStore } from '../../storage/replica/hint-store.ts';
 import type { PeerCallDeps, SlotHashes } from './common/deps.ts';
-import { coordinatorKinds } from './common/peer-kinds.ts';
 import { queryAllMembers } from './common/query-members.ts';
 
 interface SlotHashDeps {
@@ -82,7 +82,7 @@ async function querySlotHashes(
   slots: readonly number[],
 ): Promise<ReadonlyMap<number, Buffer>> {
   const { bytes } = SlotSet.of(slots.map((slot) => ({ start: slot, end: slot })));
-  const responses = await queryAllMembers(deps, coordinatorKinds.slotHashes, bytes, {
+  const responses = await queryAllMembers(deps, peerKinds.slotHashes, bytes, {
     runLocally: () => encodeLocalSlotHashes(deps, bytes),
     decode: ownedCopy,
   });

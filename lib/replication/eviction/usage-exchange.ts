@@ -5,13 +5,11 @@
  */
 
 import { emptyBytes } from '../../base/bytes.ts';
-import { peerErrorTexts } from '../../base/error-codes.ts';
-import { RedisError } from '../../base/errors.ts';
 import { noop, runWithCallbacks } from '../../base/maybe-promise.ts';
 import type { Clock } from '../../base/runtime/interfaces.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
-import { evictionKinds } from './peer-kinds.ts';
 import {
   type Access,
   decodeUsageReport,
@@ -38,9 +36,8 @@ export class UsageExchange {
     this.#ring = ring;
     this.#transport = transport;
     this.#clock = clock;
-    transport.handle(evictionKinds.usage, ({ from, body }) => {
-      const member = ring.numberOf(from);
-      if (member === undefined) throw new RedisError(peerErrorTexts.notMember);
+    transport.handle(peerKinds.keyUsage, ({ from, body }) => {
+      const member = ring.numberOf(from) ?? -1;
       const { pressure, accesses } = decodeUsageReport(body);
       for (const access of accesses) this.onAccess(access);
       if (pressure !== 'none') this.#pressed.set(member, { pressure, atMs: clock.monotonicMs() });
@@ -93,7 +90,7 @@ export class UsageExchange {
     this.#outbox.delete(member);
     if (ring.isDown(member)) return;
     const body = encodeUsageReport({ pressure: this.#own, accesses });
-    const call = () => this.#transport.call(ring.idOf(member), evictionKinds.usage, body, repeatMs);
+    const call = () => this.#transport.call(ring.idOf(member), peerKinds.keyUsage, body, repeatMs);
     runWithCallbacks(call, noop, noop);
   }
 }

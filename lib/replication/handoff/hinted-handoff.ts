@@ -15,6 +15,7 @@ import { mapKey } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import type { Timer } from '../../base/runtime/interfaces.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import { PeerError } from '../../cluster/transport/transport.ts';
 import type { Layout } from '../../model/ring/layout.ts';
 import type { Store } from '../../storage/engine/store.ts';
@@ -25,7 +26,6 @@ import { timeoutForSize } from '../coordinator/common/deadlines.ts';
 import type { PeerCallDeps } from '../coordinator/common/deps.ts';
 import type { OperationCounts } from '../coordinator/common/operation-counts.ts';
 import { encodeCommit } from '../pipeline/commit-messages.ts';
-import { pipelineKinds } from '../pipeline/peer-kinds.ts';
 import { type HintBatch, readHintBatches } from './hint-batches.ts';
 import { allOwnersOf, pushRecordDurably } from './synced-push.ts';
 
@@ -204,9 +204,7 @@ export class HintedHandoff {
     const body = encodeCommit(header, batch, replica.flushed);
     const timeoutMs = timeoutForSize(this.#deps, body.length);
     const peers = to.filter((member) => member !== ring.self).map((member) => ring.idOf(member));
-    await Promise.all(
-      peers.map((peer) => transport.call(peer, pipelineKinds.commit, body, timeoutMs)),
-    );
+    await Promise.all(peers.map((peer) => transport.call(peer, peerKinds.commit, body, timeoutMs)));
   }
 }
 

@@ -8,12 +8,12 @@ import type { AdmissionController } from '../../base/runtime/admission-controlle
 import type { System } from '../../base/runtime/interfaces.ts';
 import { sleepFor } from '../../base/runtime/interfaces.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
 import { PeerError } from '../../cluster/transport/transport.ts';
 import type { SlotInterval } from '../../storage/replica/record-pages.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { SlotHashes } from '../coordinator/common/deps.ts';
-import { coordinatorKinds } from '../coordinator/common/peer-kinds.ts';
 import {
   decodeTransferPage,
   encodeTransferRequest,
@@ -103,12 +103,7 @@ async function fetchPage(
       : [];
     const body = encodeTransferRequest({ version, slots, resumeAfter, hashes });
     try {
-      const response = transport.call(
-        ring.idOf(source),
-        coordinatorKinds.transfer,
-        body,
-        timeoutMs,
-      );
+      const response = transport.call(ring.idOf(source), peerKinds.transfer, body, timeoutMs);
       return decodeTransferPage(await response.then(ownedCopy));
     } catch (error) {
       const isUnresponsive = error instanceof PeerError && error.code !== 'refused';

@@ -2,8 +2,10 @@
  * Sends a record to its owners, which acknowledge only after syncing it to disk. Only then may the
  * sender delete its copy (rule: sync before delete).
  */
+
 import { andThen, Deferred } from '../../base/maybe-promise.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
 import type { Record } from '../../model/causal/record.ts';
 import { decodeRecord } from '../../model/causal/record-codec.ts';
@@ -14,7 +16,6 @@ import { delayedMergeAccess, isPeerCorruptionError } from '../coordinator/common
 import { timeoutForSize } from '../coordinator/common/deadlines.ts';
 import type { OperationSettings } from '../coordinator/common/deps.ts';
 import { headerForWrite } from '../coordinator/common/message-header.ts';
-import { coordinatorKinds } from '../coordinator/common/peer-kinds.ts';
 import {
   decodeReplicate,
   encodeReplicate,
@@ -44,7 +45,7 @@ export function pushRecordDurably(
   const body = encodeReplicate(headerForWrite(deps, recordKey), replicateFlags.synced, record);
   const timeoutMs = fsyncTimeoutMs + timeoutForSize(deps, body.length);
   const send = (owner: number, bytes: Buffer): PromiseLike<unknown> =>
-    transport.call(ring.idOf(owner), coordinatorKinds.replicate, bytes, timeoutMs);
+    transport.call(ring.idOf(owner), peerKinds.replicate, bytes, timeoutMs);
   const pushes = owners.map((owner): PromiseLike<unknown> => {
     if (owner !== ring.self) return send(owner, body);
     const held = new Deferred<void>();

@@ -7,10 +7,12 @@
  * The request carries the new owner's slot hashes, if available, and matching slots are skipped.
  * This matters because the second source mostly has the same data as the first.
  */
+
 import { RedisError } from '../../base/errors.ts';
 import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import type { PeerId, Transport } from '../../cluster/transport/transport.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import type { Store } from '../../storage/engine/store.ts';
@@ -22,7 +24,6 @@ import {
 } from '../../storage/replica/record-pages.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { SlotHashes } from '../coordinator/common/deps.ts';
-import { coordinatorKinds } from '../coordinator/common/peer-kinds.ts';
 import { diskUnverifiedMessage } from './node-rebuild.ts';
 import {
   decodeTransferRequest,
@@ -65,7 +66,7 @@ export class TransferService {
   }
 
   start(): void {
-    this.#deps.transport.handle(coordinatorKinds.transfer, ({ from, body }) => {
+    this.#deps.transport.handle(peerKinds.transfer, ({ from, body }) => {
       const request = decodeTransferRequest(body);
       this.#validate(from, request);
       return andThen(this.#options.barrier(), () => this.#respond(from, request));

@@ -8,7 +8,7 @@ import type { AdmissionController } from '../../base/runtime/admission-controlle
 import type { Timer } from '../../base/runtime/interfaces.ts';
 import { sleepFor } from '../../base/runtime/interfaces.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
-import type { PeerId } from '../../cluster/transport/transport.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import { PeerError } from '../../cluster/transport/transport.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import { hasSpaceFor } from '../../storage/replica/growth.ts';
@@ -29,7 +29,6 @@ import {
   encodeOrderedMessage,
   encodeOrderedResponse,
 } from './ordered-messages.ts';
-import { orderedKinds } from './peer-kinds.ts';
 import { Proposer } from './proposer.ts';
 import type { CallResult } from './round.ts';
 import { Voters } from './voters.ts';
@@ -101,13 +100,13 @@ export class Consensus {
     });
   }
 
-  /** `checkPeer` throws if this node must not serve the peer. */
-  start(topology: Topology, checkPeer: (from: PeerId, category: 'read' | 'keep') => void): void {
+  /** `requireService` throws if this node must not provide the service to its peers. */
+  start(topology: Topology, requireService: (service: 'read' | 'keep') => void): void {
     const { ring, store, transport } = this.#deps;
-    transport.handle(orderedKinds.consensus, ({ from, body, ageMs }) => {
+    transport.handle(peerKinds.consensus, ({ from, body, ageMs }) => {
       const message = decodeOrderedMessage(pooledCopy(body));
       const { op } = message.request;
-      checkPeer(from, op === 'prepare' || op === 'confirm' ? 'read' : 'keep');
+      requireService(op === 'prepare' || op === 'confirm' ? 'read' : 'keep');
       const isLogged = op === 'accept' || op === 'recover';
       if (isLogged && (store.space.isFull || !hasSpaceFor(store.space, 2 * body.length)))
         throw new StoreError('full');
@@ -174,7 +173,7 @@ export class Consensus {
       return response;
     };
     const timeoutMs = timeoutForSize(deps, 10 * body.length);
-    return callMember(deps, member, { kind: orderedKinds.consensus, body }, timeoutMs)
+    return callMember(deps, member, { kind: peerKinds.consensus, body }, timeoutMs)
       .then(decode)
       .then(undefined, toCallResult);
   }

@@ -11,10 +11,10 @@
 
 import { Deferred, noop } from '../../base/maybe-promise.ts';
 import type { PeerHealth } from '../../cluster/membership/peer-health.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import { PeerError } from '../../cluster/transport/transport.ts';
 import type { PeerCallDeps } from '../coordinator/common/deps.ts';
 import { callMember } from '../coordinator/common/outbox.ts';
-import { orderedKinds } from './peer-kinds.ts';
 
 const askPeriodMs = 200;
 const avoidMs = 500;
@@ -42,7 +42,7 @@ export class Failover {
   start(): void {
     const { health, ring, transport } = this.#deps;
     health.onSilent((member) => this.#onSilent(member));
-    transport.handle(orderedKinds.hears, ({ body }) => {
+    transport.handle(peerKinds.hears, ({ body }) => {
       const member = ring.numberOf(body.toString('hex'));
       return Buffer.of(Number(member !== undefined && this.isResponsive(member)));
     });
@@ -111,7 +111,7 @@ export class Failover {
     this.#witnesses.set(name, witness);
     if (nowMs - witness.askedAtMs >= askPeriodMs) {
       witness.askedAtMs = nowMs;
-      const message = { kind: orderedKinds.hears, body: ring.idBytesOf(other) };
+      const message = { kind: peerKinds.hears, body: ring.idBytesOf(other) };
       callMember(this.#deps, member, message, settings().timeoutMs).listen((reply) => {
         witness.hears = reply[0] === 1;
       }, noop);

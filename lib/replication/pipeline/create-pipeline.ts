@@ -2,6 +2,7 @@
 
 import { assert } from '../../base/assert.ts';
 import { NotCoordinator } from '../../base/errors.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import { msToClockTicks } from '../../model/causal/hybrid-clock.ts';
 import type { Coordinator } from '../coordinator/common/coordinator.ts';
 import { RequestBatcher } from '../coordinator/common/request-batcher.ts';
@@ -17,7 +18,6 @@ import { LocalCommit } from './local-commit.ts';
 import { LockTable } from './lock-table.ts';
 import { createRingBackend, createSingleNodeBackend } from './node-transactions.ts';
 import { OrderedCommit } from './ordered-commit.ts';
-import { pipelineKinds } from './peer-kinds.ts';
 import { PendingCommits } from './pending-commits.ts';
 import type { PipelineDeps } from './pipeline.ts';
 import { WritePipeline } from './pipeline.ts';
@@ -57,7 +57,7 @@ export function createPipeline(
   const deps = {
     ...node,
     ...components,
-    commitMessages: new RequestBatcher(node, pipelineKinds.commit),
+    commitMessages: new RequestBatcher(node, peerKinds.commit),
     pendingCommits: new PendingCommits(),
     chain: new RequestChain(),
     claimed: new LockTable(),

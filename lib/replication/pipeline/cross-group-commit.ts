@@ -6,12 +6,12 @@
 
 import type { RedisError } from '../../base/errors.ts';
 import { Deferred, noop } from '../../base/maybe-promise.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { StagedRow } from '../../storage/replica/record-store.ts';
 import { callMember } from '../coordinator/common/outbox.ts';
 import type { Consensus } from '../ordered/consensus.ts';
-import { transactionKinds } from '../transactions/peer-kinds.ts';
 import type { PopEntry } from '../transactions/pop-messages.ts';
 import { encodePop } from '../transactions/pop-messages.ts';
 import type { ExecutedTransaction } from './commit.ts';
@@ -108,17 +108,16 @@ function hideKeys(deps: CrossGroupCommitDeps, keys: readonly RecordKey[]): () =>
   if (byOwner.size === 0) return noop;
   const id = deps.system.random.u48();
   for (const [owner, own] of byOwner)
-    notify(deps, owner, transactionKinds.hideKeys, encodeLeaseRequest(id, own));
+    notify(deps, owner, peerKinds.hideKeys, encodeLeaseRequest(id, own));
   return () => {
-    for (const owner of byOwner.keys())
-      notify(deps, owner, transactionKinds.showKeys, encodeLeaseId(id));
+    for (const owner of byOwner.keys()) notify(deps, owner, peerKinds.showKeys, encodeLeaseId(id));
   };
 }
 
 function sendPop(deps: CrossGroupCommitDeps, pop: PopEntry): void {
   const key = pop.popped[0]?.recordKey;
   for (const owner of key === undefined ? [] : otherOwners(deps, key))
-    notify(deps, owner, transactionKinds.handOffPop, encodePop(pop));
+    notify(deps, owner, peerKinds.handOffPop, encodePop(pop));
 }
 
 function otherOwners({ ring }: CrossGroupCommitDeps, { slot }: RecordKey): readonly number[] {

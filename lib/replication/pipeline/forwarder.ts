@@ -10,6 +10,7 @@ import { pooledCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { Deferred, noop } from '../../base/maybe-promise.ts';
 import type { InFlight } from '../../cluster/leadership/in-flight.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import { PeerError } from '../../cluster/transport/transport.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import { transferMs } from '../coordinator/common/deadlines.ts';
@@ -32,7 +33,6 @@ import {
   writeForwardedKeyRequest,
 } from './forward-messages.ts';
 import { KeyRequest } from './key-request.ts';
-import { pipelineKinds } from './peer-kinds.ts';
 import { TransactionRequest } from './transaction-request.ts';
 import type { RequestWait, WriteRequest } from './write-request.ts';
 
@@ -220,7 +220,7 @@ class ForwardMessage implements OutboxMessage, RequestWait {
 
   send(): void {
     const deliver = (reply: Buffer): void => this.#deliver(reply);
-    const message = { kind: pipelineKinds.forward, body: this.body.finish(), onPart: deliver };
+    const message = { kind: peerKinds.forward, body: this.body.finish(), onPart: deliver };
     const call = callMember(this.#deps, this.member, message, this.#timeoutMs);
     (this.#isWatched ? this.#deps.failover.untilSilent(this.member, call) : call).listen(
       (reply) => {

@@ -12,6 +12,7 @@
 import { NotCoordinator, RedisError } from '../../base/errors.ts';
 import type { Deferred, MaybePromise } from '../../base/maybe-promise.ts';
 import { noop } from '../../base/maybe-promise.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import { PeerError } from '../../cluster/transport/transport.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { StagedRow } from '../../storage/replica/record-store.ts';
@@ -23,7 +24,6 @@ import type {
 import type { RequestBatcher } from '../coordinator/common/request-batcher.ts';
 import { ownerRoutes } from '../coordinator/common/routes.ts';
 import type { Failover } from '../ordered/failover.ts';
-import { transactionKinds } from '../transactions/peer-kinds.ts';
 import {
   decodeLeaseResponse,
   encodeLeaseExtension,
@@ -122,11 +122,7 @@ export class Lease {
     );
     for (const [grantor, keys] of inOrder) {
       if (grantor !== ring.self)
-        await this.#request(
-          grantor,
-          transactionKinds.acquireLease,
-          encodeLeaseRequest(this.id, keys),
-        );
+        await this.#request(grantor, peerKinds.acquireLease, encodeLeaseRequest(this.id, keys));
       else {
         if (leadership.grantsLeases)
           this.#cleanups.push(await this.#locks.lock(distinctSlots(keys)));
@@ -149,7 +145,7 @@ export class Lease {
     }
     const requests = [...byGrantor].map(([grantor, keys]) => {
       const body = encodeLeaseExtension(this.id, keys, this.#terms.has(grantor));
-      return this.#request(grantor, transactionKinds.extendLease, body);
+      return this.#request(grantor, peerKinds.extendLease, body);
     });
     return (await Promise.allSettled(requests)).every(({ status }) => status === 'fulfilled');
   }
@@ -175,11 +171,9 @@ export class Lease {
     const askedAtMs = system.clock.monotonicMs();
     const body = encodeLeaseId(this.id);
     const answers = [...this.#terms].map(([grantor, term]) =>
-      transport
-        .call(ring.idOf(grantor), transactionKinds.renewLease, body, term.durationMs)
-        .then(() => {
-          term.endAtMs = askedAtMs + term.durationMs;
-        }, noop),
+      transport.call(ring.idOf(grantor), peerKinds.renewLease, body, term.durationMs).then(() => {
+        term.endAtMs = askedAtMs + term.durationMs;
+      }, noop),
     );
     return Promise.all(answers);
   }
@@ -269,7 +263,7 @@ export class Lease {
         this.#sendRelease(grantor, body, sinceMs);
     };
     transport
-      .call(ring.idOf(grantor), transactionKinds.releaseLease, body, settings().timeoutMs)
+      .call(ring.idOf(grantor), peerKinds.releaseLease, body, settings().timeoutMs)
       .listen(noop, () => system.timers.after(releaseRetryMs, again));
   }
 }

@@ -4,6 +4,7 @@ import { assert } from '../../base/assert.ts';
 import { CodecError } from '../../base/byte-reader.ts';
 import { pooledCopy } from '../../base/bytes.ts';
 import { hasCode } from '../../base/errors.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import { PeerError } from '../../cluster/transport/transport.ts';
 import { timeoutForSize } from '../coordinator/common/deadlines.ts';
 import type { LeadershipView, PeerCallDeps } from '../coordinator/common/deps.ts';
@@ -13,7 +14,6 @@ import type { Failover } from '../ordered/failover.ts';
 import type { KeyLog, RemoteLogs } from '../transactions/remote-logs.ts';
 import type { Lease } from './leases.ts';
 import { decodeLogOutcomes, encodeShippedLogs } from './participant-messages.ts';
-import { pipelineKinds } from './peer-kinds.ts';
 import type { WriteRequest } from './write-request.ts';
 
 export interface ParticipantClientDeps extends PeerCallDeps {
@@ -81,7 +81,7 @@ async function send(
       operations: operations.map(({ bytes }) => bytes),
     })),
   });
-  const message = { kind: pipelineKinds.executeLogs, body };
+  const message = { kind: peerKinds.executeLogs, body };
   // Loading a large collection can take longer than one timeout.
   const call = callMember(deps, member, message, 3 * timeoutForSize(deps, body.length));
   const response = await (request.isOrdered ? failover.untilSilent(member, call) : call).then(

@@ -6,6 +6,7 @@ import { isPromise } from '../../base/maybe-promise.ts';
 import { expiryTimeMs } from '../../base/runtime/expiry-time.ts';
 import type { FailedPeerDrain } from '../../cluster/leadership/peer-drain.ts';
 import { majorityOf } from '../../cluster/membership/paxos.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import type { Record } from '../../model/causal/record.ts';
 import { coversDot, emptyVersionVector } from '../../model/causal/version-vector.ts';
 import { holdsCollection } from '../../model/causal/visibility.ts';
@@ -22,7 +23,6 @@ import { countOwnersToRead, readBeforeWrite } from '../coordinator/reads/read-be
 import { repairCorruptRecord } from '../coordinator/writes/record-repair.ts';
 import type { LeafCheckDeps, LeafCheckListener } from './leaf-checks.ts';
 import { LeafCheck } from './leaf-checks.ts';
-import { pipelineKinds } from './peer-kinds.ts';
 
 export interface QuorumLoaderDeps extends QuorumReadDeps, LeafCheckDeps {
   readonly lastMessages: Pick<FailedPeerDrain, 'hasRecentDisconnect' | 'allDrained'>;
@@ -56,7 +56,7 @@ export class QuorumLoader {
     this.#deps = deps;
     this.#records = records;
     this.#elements = elements;
-    this.#leafChecks = new RequestBatcher(deps, pipelineKinds.checkLeaves);
+    this.#leafChecks = new RequestBatcher(deps, peerKinds.checkLeaves);
   }
 
   /** True if a node that has all data of a majority may skip `check` (rule: complete coordinator). */

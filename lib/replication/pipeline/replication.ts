@@ -16,6 +16,7 @@
 import type { RedisError } from '../../base/errors.ts';
 import { Deferred, type MaybePromise, noop, runWithCallbacks } from '../../base/maybe-promise.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import type { Record } from '../../model/causal/record.ts';
 import { decodeRecord } from '../../model/causal/record-codec.ts';
 import type { CommitWaiter } from '../../storage/engine/write-batch.ts';
@@ -29,7 +30,6 @@ import { timeoutForSize } from '../coordinator/common/deadlines.ts';
 import type { PeerCallDeps } from '../coordinator/common/deps.ts';
 import { headerForWrite, isStaleLayoutError } from '../coordinator/common/message-header.ts';
 import type { OperationCounts } from '../coordinator/common/operation-counts.ts';
-import { coordinatorKinds } from '../coordinator/common/peer-kinds.ts';
 import { uncertainWriteError } from '../coordinator/common/quorum-errors.ts';
 import {
   decodeReplicate,
@@ -221,7 +221,7 @@ export class Replication implements CommitWaiter, TimeoutListener {
       return;
     }
     const timeoutMs = timeoutForSize(this.#deps, this.#body.length);
-    transport.call(ring.idOf(owner), coordinatorKinds.replicate, this.#body, timeoutMs).listen(
+    transport.call(ring.idOf(owner), peerKinds.replicate, this.#body, timeoutMs).listen(
       (answer) => {
         // Usually the client already has its reply, and this response no longer matters.
         if (!this.outcome.pending) return;
@@ -292,7 +292,7 @@ export class Replication implements CommitWaiter, TimeoutListener {
       runWithCallbacks(() => this.#keepHint(owner, 'load-bearing'), kept, resume);
       return;
     }
-    const kind = this.#isPartial ? coordinatorKinds.partialHint : coordinatorKinds.hint;
+    const kind = this.#isPartial ? peerKinds.partialHint : peerKinds.hint;
     const body = encodeHint(headerForWrite(this.#deps, this.recordKey), target, this.record);
     const timeoutMs = timeoutForSize(this.#deps, body.length);
     transport.call(ring.idOf(fallback), kind, body, timeoutMs).listen(kept, (error) => {

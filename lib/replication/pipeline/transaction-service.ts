@@ -5,12 +5,11 @@ import { emptyBytes } from '../../base/bytes.ts';
 import { NotCoordinator } from '../../base/errors.ts';
 import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
 import type { InFlight } from '../../cluster/leadership/in-flight.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import type { PeerId } from '../../cluster/transport/transport.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { LeadershipView, PeerCallDeps } from '../coordinator/common/deps.ts';
-import type { PeerRequestCategory } from '../coordinator/peer-service.ts';
-import { transactionKinds } from '../transactions/peer-kinds.ts';
 import { decodePopAcks, decodeRelayedPopAcks, readPop } from '../transactions/pop-messages.ts';
 import type { UnackedPops } from '../transactions/unacked-pops.ts';
 import { HiddenKeys, type HiddenKeysDeps } from './hidden-keys.ts';
@@ -33,8 +32,6 @@ interface TransactionServiceDeps extends PeerCallDeps, Pick<HiddenKeysDeps, 'unr
 export interface SharedTransactionState {
   readonly grantor: LeaseGrantor;
   readonly unackedPops: UnackedPops;
-  /** Throws a RedisError if this node does not currently accept such requests from that peer. */
-  checkAllowed(from: PeerId, service: PeerRequestCategory): void;
 }
 
 export class TransactionService {
@@ -51,9 +48,7 @@ export class TransactionService {
   /** Registers the message handlers. */
   start(): void {
     const { transport } = this.#deps;
-    const { checkAllowed } = this.#resources;
-    transport.handle(transactionKinds.acquireLease, ({ from, body }) => {
-      checkAllowed(from, 'coordinate');
+    transport.handle(peerKinds.acquireLease, ({ from, body }) => {
       const { leaseId, recordKeys } = decodeLeaseRequest(body);
       // Reject instead of waiting for leadership, which would block the keys that other nodes have
       // already leased.
@@ -61,8 +56,7 @@ export class TransactionService {
       this.#refuseFirstOwner(from, recordKeys);
       return this.#respond(this.#grantor.grant(from, leaseId, recordKeys), recordKeys);
     });
-    transport.handle(transactionKinds.extendLease, ({ from, body }) => {
-      checkAllowed(from, 'coordinate');
+    transport.handle(peerKinds.extendLease, ({ from, body }) => {
       const { leaseId, recordKeys, isHeld } = decodeLeaseExtension(body);
       this.#requireGranting();
       this.#refuseFirstOwner(from, recordKeys);
@@ -71,12 +65,12 @@ export class TransactionService {
         recordKeys,
       );
     });
-    transport.handle(transactionKinds.releaseLease, ({ from, body }) => {
+    transport.handle(peerKinds.releaseLease, ({ from, body }) => {
       const { leaseId, isCommitted } = decodeLeaseRelease(body);
       this.#grantor.release(from, leaseId, isCommitted);
       return emptyBytes;
     });
-    transport.handle(transactionKinds.renewLease, ({ from, body }) => {
+    transport.handle(peerKinds.renewLease, ({ from, body }) => {
       // The next coordinator is about to grant leases and does not know about this one.
       if (!this.#deps.leadership.grantsLeases) throw new NotCoordinator();
       this.#grantor.renew(from, decodeLeaseId(body));
@@ -89,13 +83,12 @@ export class TransactionService {
   #handleHiding(): void {
     const { transport } = this.#deps;
     const hidden = new HiddenKeys(this.#deps);
-    transport.handle(transactionKinds.hideKeys, ({ from, body }) => {
-      this.#resources.checkAllowed(from, 'keep');
+    transport.handle(peerKinds.hideKeys, ({ from, body }) => {
       const { leaseId: commitId, recordKeys } = decodeLeaseRequest(body);
       hidden.hide(from, commitId, recordKeys);
       return emptyBytes;
     });
-    transport.handle(transactionKinds.showKeys, ({ from, body }) => {
+    transport.handle(peerKinds.showKeys, ({ from, body }) => {
       hidden.show(from, decodeLeaseId(body));
       return emptyBytes;
     });
@@ -132,19 +125,16 @@ export class TransactionService {
 
   #handlePops(): void {
     const { transport } = this.#deps;
-    const { unackedPops, checkAllowed } = this.#resources;
-    transport.handle(transactionKinds.handOffPop, ({ from, body }) => {
-      checkAllowed(from, 'keep');
+    const { unackedPops } = this.#resources;
+    transport.handle(peerKinds.handOffPop, ({ body }) => {
       const { number, popped } = readPop(new ByteReader('a pop', body));
       unackedPops.trackReplicated(number, popped);
       return emptyBytes;
     });
-    transport.handle(transactionKinds.ackPops, ({ from, body }) => {
-      checkAllowed(from, 'keep');
+    transport.handle(peerKinds.ackPops, ({ body }) => {
       return andThen(unackedPops.handleAcks(decodePopAcks(body)), () => emptyBytes);
     });
-    transport.handle(transactionKinds.relayPopAcks, ({ from, body }) => {
-      checkAllowed(from, 'keep');
+    transport.handle(peerKinds.relayPopAcks, ({ body }) => {
       unackedPops.relayAcks(decodeRelayedPopAcks(body));
       return emptyBytes;
     });

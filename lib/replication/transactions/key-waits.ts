@@ -5,16 +5,17 @@
  * command causes no messages. It registers again when the coordinator changes or may have lost the
  * registration.
  */
+
 import { emptyBytes, mapKey } from '../../base/bytes.ts';
 import { andThen, type MaybePromise, noop } from '../../base/maybe-promise.ts';
 import type { Timer } from '../../base/runtime/interfaces.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import type { PeerId } from '../../cluster/transport/transport.ts';
 import type { KeyLocator } from '../../storage/records/record-key.ts';
 import { copyRecordKey, type RecordKey } from '../../storage/records/record-key.ts';
 import type { LeadershipView, PeerCallDeps, TermsView } from '../coordinator/common/deps.ts';
 import { ownerRoutes } from '../coordinator/common/routes.ts';
 import { BlockedClient, EventCounter, KeyWatch } from './key-watch.ts';
-import { transactionKinds } from './peer-kinds.ts';
 import { ReadCoalescer } from './read-coalescer.ts';
 import { RetryPacer } from './retry-pacer.ts';
 import {
@@ -289,7 +290,7 @@ export class KeyWaits {
       clockMs,
       lifetimeMs,
     });
-    transport.call(ring.idOf(owner), transactionKinds.join, body, settings().timeoutMs).listen(
+    transport.call(ring.idOf(owner), peerKinds.joinWait, body, settings().timeoutMs).listen(
       () => finish(true),
       () => finish(false),
     );
@@ -337,7 +338,7 @@ export class KeyWaits {
   #sendLeave(peer: PeerId, number: number, recordKey: RecordKey): void {
     const { transport, settings } = this.#deps;
     const body = encodeWaitLeave(number, recordKey);
-    transport.call(peer, transactionKinds.leave, body, settings().timeoutMs).listen(noop, noop);
+    transport.call(peer, peerKinds.leaveWait, body, settings().timeoutMs).listen(noop, noop);
   }
 
   #tick(): void {

@@ -7,9 +7,10 @@
  * If only the link to this node is broken, the owner does receive those pops. The other owners of
  * the popped keys are therefore asked to pass on what this node cannot deliver.
  */
+
 import { noop } from '../../base/maybe-promise.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import type { PeerCallDeps } from '../coordinator/common/deps.ts';
-import { transactionKinds } from './peer-kinds.ts';
 import { encodePopAcks, encodeRelayedPopAcks } from './pop-messages.ts';
 
 const retryDelayMs = 100;
@@ -96,7 +97,7 @@ export class PopAckSender {
     }
     const body = encodePopAcks(acks.flatMap(({ numbers }) => numbers));
     transport
-      .call(ring.idOf(owner), transactionKinds.ackPops, body, settings().timeoutMs)
+      .call(ring.idOf(owner), peerKinds.ackPops, body, settings().timeoutMs)
       .listen(noop, fail);
   }
 
@@ -107,7 +108,7 @@ export class PopAckSender {
       if (relay === owner || relay === ring.self || ring.isDown(relay)) continue;
       if (!ring.supports(relay, 'version-0.4')) continue;
       transport
-        .call(ring.idOf(relay), transactionKinds.relayPopAcks, body, settings().timeoutMs)
+        .call(ring.idOf(relay), peerKinds.relayPopAcks, body, settings().timeoutMs)
         .listen(noop, noop);
     }
   }

@@ -3,10 +3,11 @@
  * up, and to the others when they come up. A node that is asked to run an unknown script fetches it
  * from its peers.
  */
+
 import { emptyBytes, ownedCopy } from '../../base/bytes.ts';
 import { type MaybePromise, noop } from '../../base/maybe-promise.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import type { PeerId, Transport } from '../../cluster/transport/transport.ts';
-import { transactionKinds } from './peer-kinds.ts';
 
 /** Access to the source text of this node's scripts. */
 export interface ScriptSources {
@@ -33,8 +34,6 @@ export interface ScriptExchangeDeps {
   others(): Iterable<PeerId>;
   /** A stalled peer counts as down even though its link is still connected. */
   isUp(peer: PeerId): boolean;
-  /** Throws a RedisError if `from` is not a ring member. */
-  requireMember(from: PeerId): void;
 }
 
 export interface KnownScripts {
@@ -59,25 +58,20 @@ export class ScriptExchange {
 
   /** Registers the message handlers. */
   start(known: KnownScripts): void {
-    const { requireMember } = this.#deps;
     const { scripts, functions } = known;
     this.#known = known;
-    this.#transport.handle(transactionKinds.script, ({ from, body }) => {
-      requireMember(from);
+    this.#transport.handle(peerKinds.script, ({ body }) => {
       scripts.learn(ownedCopy(body));
       return emptyBytes;
     });
-    this.#transport.handle(transactionKinds.fetchScript, ({ from, body }) => {
-      requireMember(from);
+    this.#transport.handle(peerKinds.fetchScript, ({ body }) => {
       return scripts.sourceOf(body.toString('latin1')) ?? emptyBytes;
     });
-    this.#transport.handle(transactionKinds.flushScripts, ({ from }) => {
-      requireMember(from);
+    this.#transport.handle(peerKinds.flushScripts, () => {
       scripts.flush();
       return emptyBytes;
     });
-    this.#transport.handle(transactionKinds.functions, ({ from, body }) => {
-      requireMember(from);
+    this.#transport.handle(peerKinds.functions, ({ body }) => {
       functions.invalidate(body.length === 0 ? [] : body.toString('latin1').split(' '));
       return emptyBytes;
     });
@@ -90,22 +84,22 @@ export class ScriptExchange {
     const send = (kind: number, body: Buffer): void => {
       this.#transport.call(peer, kind, body, timeoutMs).listen(noop, noop);
     };
-    for (const source of scripts.loaded()) send(transactionKinds.script, source);
+    for (const source of scripts.loaded()) send(peerKinds.script, source);
     const names = encodeNames(functions.names());
-    if (names.length > 0) send(transactionKinds.functions, names);
+    if (names.length > 0) send(peerKinds.functions, names);
   }
 
   functionsChanged(names: readonly string[]): MaybePromise<void> {
-    return this.#broadcast(transactionKinds.functions, encodeNames(names));
+    return this.#broadcast(peerKinds.functions, encodeNames(names));
   }
 
   /** Resolves once all members that are up have received the script. */
   share(source: Buffer): MaybePromise<void> {
-    return this.#broadcast(transactionKinds.script, source);
+    return this.#broadcast(peerKinds.script, source);
   }
 
   flush(): MaybePromise<void> {
-    return this.#broadcast(transactionKinds.flushScripts, emptyBytes);
+    return this.#broadcast(peerKinds.flushScripts, emptyBytes);
   }
 
   /** Fetches a script by querying peers one at a time. */
@@ -114,7 +108,7 @@ export class ScriptExchange {
       if (!this.#deps.isUp(peer)) continue;
       const response = this.#transport.call(
         peer,
-        transactionKinds.fetchScript,
+        peerKinds.fetchScript,
         Buffer.from(sha1),
         timeoutMs,
       );

@@ -17,6 +17,7 @@
 import { emptyBytes } from '../../base/bytes.ts';
 import { hasCode, RedisError } from '../../base/errors.ts';
 import { type MaybePromise, noop, runWithCallbacks } from '../../base/maybe-promise.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import { keyTimeOf } from '../../model/causal/key-times.ts';
 import { noExpireCondition } from '../../model/strings/update.ts';
@@ -27,7 +28,6 @@ import type { LeadershipView, PeerCallDeps } from '../coordinator/common/deps.ts
 import type { OperationCounts } from '../coordinator/common/operation-counts.ts';
 import { type TimeoutEntry, TimeoutQueue } from '../coordinator/common/timeout-queue.ts';
 import type { PoppedElements } from './key-elements.ts';
-import { transactionKinds } from './peer-kinds.ts';
 import { PopAckSender } from './pop-ack-sender.ts';
 import {
   decodePopReceipt,
@@ -358,7 +358,7 @@ export class UnackedPops {
     const { ring, settings, transport } = this.#deps;
     const body = encodePop({ number, popped: kept.popped });
     const send = (owner: number): PromiseLike<Buffer> =>
-      transport.call(ring.idOf(owner), transactionKinds.handOffPop, body, settings().timeoutMs);
+      transport.call(ring.idOf(owner), peerKinds.handOffPop, body, settings().timeoutMs);
     Promise.any(ring.ownersOf(slot).map(send)).then(
       () => this.#stored.remove(number),
       () => this.#track(number, kept),

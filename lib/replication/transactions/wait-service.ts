@@ -3,10 +3,10 @@
 import { emptyBytes, ownedCopy } from '../../base/bytes.ts';
 import { type Deferred, noop } from '../../base/maybe-promise.ts';
 import type { Timer } from '../../base/runtime/interfaces.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import { PeerError, type PeerId } from '../../cluster/transport/transport.ts';
 import type { PeerCallDeps } from '../coordinator/common/deps.ts';
 import type { KeyWaits } from './key-waits.ts';
-import { transactionKinds } from './peer-kinds.ts';
 import {
   decodeWaitJoin,
   decodeWaitLeave,
@@ -36,20 +36,19 @@ export class WaitService {
     this.#queues = queues;
   }
 
-  /** Registers the message handlers. `checkAllowed` throws if the peer may not read from this node. */
-  start(checkAllowed: (from: PeerId) => void): void {
+  /** Registers the message handlers. */
+  start(): void {
     const { transport } = this.#deps;
-    transport.handle(transactionKinds.join, ({ from, body }) => {
-      checkAllowed(from);
+    transport.handle(peerKinds.joinWait, ({ from, body }) => {
       const join = decodeWaitJoin(ownedCopy(body));
       if (this.#isStopped) return emptyBytes;
       this.#queues.join(join.recordKey.id, this.#register(from, join));
       return emptyBytes;
     });
-    transport.handle(transactionKinds.wake, ({ from, body }) =>
+    transport.handle(peerKinds.wake, ({ from, body }) =>
       this.#waits.handleWakeup(from, decodeWakeup(ownedCopy(body))),
     );
-    transport.handle(transactionKinds.leave, ({ from, body }) => {
+    transport.handle(peerKinds.leaveWait, ({ from, body }) => {
       const { number, recordKey } = decodeWaitLeave(ownedCopy(body));
       this.#queues.leave(recordKey.id, registrationId(from, number));
       return emptyBytes;
@@ -109,7 +108,7 @@ export class WaitService {
 
   #send(to: PeerId, wakeup: Wakeup): Deferred<Buffer> {
     const { transport, settings } = this.#deps;
-    return transport.call(to, transactionKinds.wake, encodeWakeup(wakeup), settings().timeoutMs);
+    return transport.call(to, peerKinds.wake, encodeWakeup(wakeup), settings().timeoutMs);
   }
 }
 

@@ -1,10 +1,9 @@
 /** Collects the traffic and the slow logs of all members, and reports this node's to them. */
 
 import { emptyBytes } from '../../base/bytes.ts';
-import { peerErrorTexts } from '../../base/error-codes.ts';
-import { RedisError } from '../../base/errors.ts';
 import { andThen } from '../../base/maybe-promise.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import { isTransientError, type Transport } from '../../cluster/transport/transport.ts';
 import type { MemberView, Ring } from '../../commands/core/deps.ts';
 import type { Dispatcher } from '../../commands/dispatch/dispatcher.ts';
@@ -17,7 +16,6 @@ import {
   type TrafficTotals,
 } from './activity-messages.ts';
 import { localTraffic, summarizeSlowLog } from './local-activity.ts';
-import { activityKinds } from './peer-kinds.ts';
 
 /** By member ID. The value is undefined if the member did not reply. */
 export type MemberReplies<T> = ReadonlyMap<string, T | undefined>;
@@ -40,13 +38,13 @@ const timeoutMs = 1000;
 export function createRingActivity(deps: RingActivityDeps, dispatcher: Dispatcher): RingActivity {
   return {
     traffic: registerQuery(deps, {
-      kind: activityKinds.traffic,
+      kind: peerKinds.traffic,
       readLocal: () => localTraffic(dispatcher),
       encode: encodeTraffic,
       decode: decodeTraffic,
     }),
     slowRequests: registerQuery(deps, {
-      kind: activityKinds.slowLog,
+      kind: peerKinds.slowLog,
       readLocal: () => summarizeSlowLog(dispatcher.diagnostics.slowLog.entries),
       encode: encodeSlowRequests,
       decode: decodeSlowRequests,
@@ -66,10 +64,7 @@ function registerQuery<T>(
   { transport, topology, coordination }: RingActivityDeps,
   { kind, readLocal, encode, decode }: Query<T>,
 ): () => Promise<MemberReplies<T>> {
-  transport.handle(kind, ({ from }) => {
-    if (!topology.isKnown(from)) throw new RedisError(peerErrorTexts.notMember);
-    return encode(readLocal());
-  });
+  transport.handle(kind, () => encode(readLocal()));
   const ask = async ({ id, state }: MemberView): Promise<T | undefined> => {
     if (id === topology.selfId) return readLocal();
     if (state === 'down') return undefined;

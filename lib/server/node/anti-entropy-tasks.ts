@@ -42,8 +42,6 @@ export interface AntiEntropyTasksOptions {
   readonly dead: DeadElementCleaner;
   readonly reapGraceMs: number | undefined;
   readonly transactions: TransactionManager;
-  /** Throws a `RedisError` if requests from this peer must be rejected. */
-  checkPeer(peer: PeerId): void;
   /** See `AntiEntropySchedulerOptions`. */
   mayBeOld(): boolean;
   /** True if no layout change is in progress and all live members use the same layout. */
@@ -67,7 +65,7 @@ export class AntiEntropyTasks {
     deps: QuorumReadDeps & { readonly damage: DamageTracker; readonly store: Store },
     options: AntiEntropyTasksOptions,
   ) {
-    const { trees, dead, checkPeer, mayBeOld: mayHaveStaleDisk } = options;
+    const { trees, dead, mayBeOld: mayHaveStaleDisk } = options;
     const { system, transport, background, counts, store, replica, hints, ring } = deps;
     this.#trees = trees;
     this.#ring = ring;
@@ -77,8 +75,7 @@ export class AntiEntropyTasks {
       ...{ system, transport, background, trees, reader },
       counts: counts.sync,
       ring: new SharedPartitions(ring),
-      requireMember: (peer) => {
-        checkPeer(peer);
+      requireVerifiedDisk: () => {
         if (mayHaveStaleDisk()) throw new RedisError(diskUnverifiedMessage);
       },
       syncRecord: (peer, recordKey) => syncRecordWithPeer(deps, memberOf(peer), recordKey),
@@ -93,7 +90,7 @@ export class AntiEntropyTasks {
     });
     this.#scrub = new Scrubber(syncDeps);
     const reaperDeps: ReaperDeps = {
-      ...{ system, transport, background, store, replica, trees, requireMember: checkPeer },
+      ...{ system, transport, background, store, replica, trees },
       ring: createReaperRing(ring, options),
       isEmpty: (recordKey) => dead.cleanKey(recordKey),
       elementVersions: (recordKey) => dead.elementVersionVector(recordKey),

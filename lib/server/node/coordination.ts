@@ -135,18 +135,18 @@ export class Coordination {
       exchange: membership.exchange,
       isWiping: () => this.#movement.isWiping,
     });
+    transport.setGuard((from, access) => this.servingGuard.admitPeer(from, access));
     this.slotMaps = new SlotMapCache(ring, endpoints);
     this.operations = new Operations(components, {
       topology,
       ownSlots: slotCounts && new MasterSlots(this.slotMaps, slotCounts),
-      checkPeer: (from, service) => this.servingGuard.check(from, service),
+      requireService: (service) => this.servingGuard.requireService(service),
     });
     this.antiEntropy = new AntiEntropyTasks(components, {
       trees: deps.trees,
       dead: deps.sweeper.deadElements,
       reapGraceMs: deps.reapGraceMs,
       transactions: this.operations.transactions,
-      checkPeer: (peer) => this.servingGuard.check(peer, 'read'),
       mayBeOld: () => this.#movement.mayHaveStaleDisk,
       isLayoutStable: () => !topology.isChanging && !ring.isDisputed,
       holders: () => [topology.selfId, ...membership.others().values()],
@@ -161,7 +161,6 @@ export class Coordination {
     this.scripts = new ScriptExchange(transport, {
       others: () => membership.others().values(),
       isUp: (id) => membership.status(id) !== 'down',
-      requireMember: (from) => this.servingGuard.check(from, 'read'),
     });
     this.users = RingUsers.create(deps, ring);
     this.#pubsubPeers = new RingPubSubPeers(transport, system, deps.pubsub, {

@@ -3,16 +3,14 @@
 import { RedisError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
-import type { PeerId, PeerRequestHandler } from '../../cluster/transport/transport.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
+import type { PeerId } from '../../cluster/transport/transport.ts';
 import { wakesBlockedClients } from '../../commands/stream/stream-format.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
 import { quorumPolicy } from '../../replication/coordinator/common/quorum-policy.ts';
 import { overlappingR } from '../../replication/coordinator/common/read-quorum-tracker.ts';
 import type { MasterSlots } from '../../replication/coordinator/master-slots.ts';
-import {
-  type PeerRequestCategory,
-  PeerService,
-} from '../../replication/coordinator/peer-service.ts';
+import { serveReplicaRequests } from '../../replication/coordinator/peer-service.ts';
 import { CollectionCatchUp } from '../../replication/coordinator/reads/catch-up.ts';
 import { DigestReads } from '../../replication/coordinator/reads/digest-reads.ts';
 import { ElementReads } from '../../replication/coordinator/reads/element-reads.ts';
@@ -36,7 +34,6 @@ import type { NodeCoordinatorDeps } from '../../replication/pipeline/node-coordi
 import { NodeCoordinator } from '../../replication/pipeline/node-coordinator.ts';
 import { NodeTransactions } from '../../replication/pipeline/node-transactions.ts';
 import { ParticipantService } from '../../replication/pipeline/participant-service.ts';
-import { pipelineKinds } from '../../replication/pipeline/peer-kinds.ts';
 import type { WritePipeline } from '../../replication/pipeline/pipeline.ts';
 import { applySection } from '../../replication/pipeline/proposal-draft.ts';
 import { QuorumLoader } from '../../replication/pipeline/quorum-loader.ts';
@@ -59,8 +56,8 @@ export interface OperationsDeps {
   readonly topology: Topology;
   /** Defined only with `cluster-enabled yes`. */
   readonly ownSlots: MasterSlots | undefined;
-  /** Throws a `RedisError` if this node must not provide the service to that peer. */
-  checkPeer(from: PeerId, service: PeerRequestCategory): void;
+  /** Throws a `RedisError` if this node must not provide the service to its peers. */
+  requireService(service: 'read' | 'keep'): void;
 }
 
 /** The command layer's entry points for the work that peers send. */
@@ -133,7 +130,6 @@ export class Operations {
     this.#transactionService = new TransactionService(deps, {
       grantor,
       unackedPops,
-      checkAllowed: options.checkPeer,
     });
   }
 
@@ -141,22 +137,16 @@ export class Operations {
   start({ runCommands, runOperation }: PeerCommands): void {
     const deps = this.#deps;
     const { failover, transport } = deps;
-    const { checkPeer } = this.#options;
-    const handle = (kind: number, category: PeerRequestCategory, run: PeerRequestHandler): void =>
-      transport.handle(kind, (request) => {
-        checkPeer(request.from, category);
-        return run(request);
-      });
     const forwards = new ForwardService(deps, this.#pipeline, runCommands);
-    handle(pipelineKinds.forward, 'coordinate', (request) => forwards.handle(request));
+    transport.handle(peerKinds.forward, (request) => forwards.handle(request));
     const participants = new ParticipantService(deps, this.#grantor, this.#pipeline, runOperation);
-    handle(pipelineKinds.executeLogs, 'coordinate', (request) => participants.handle(request));
-    handle(pipelineKinds.checkLeaves, 'read', ({ body }) => answerLeafChecks(deps, body));
-    handle(pipelineKinds.commit, 'keep', (request) => storeCommits(this.#commits, request));
-    new PeerService(deps, { checkAllowed: checkPeer }).start();
+    transport.handle(peerKinds.executeLogs, (request) => participants.handle(request));
+    transport.handle(peerKinds.checkLeaves, ({ body }) => answerLeafChecks(deps, body));
+    transport.handle(peerKinds.commit, (request) => storeCommits(this.#commits, request));
+    serveReplicaRequests(deps);
     this.#transactionService.start();
-    this.#waitService.start((from) => checkPeer(from, 'read'));
-    this.#consensus.start(this.#options.topology, checkPeer);
+    this.#waitService.start();
+    this.#consensus.start(this.#options.topology, this.#options.requireService);
     failover.start();
   }
 

@@ -2,14 +2,13 @@
 
 import { emptyBytes } from '../../base/bytes.ts';
 import { withoutPrefix } from '../../base/error-codes.ts';
-import { RedisError } from '../../base/errors.ts';
 import { noop } from '../../base/maybe-promise.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import { assessPartitions } from '../../cluster/status/health-core.ts';
 import { decodeVitals, encodeVitals } from '../../cluster/status/node-vitals.ts';
-import { statusKinds } from '../../cluster/status/peer-kinds.ts';
 import type { NodeReport, NodeVitals, RingReport } from '../../cluster/status/ring-report.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import {
   isTransientError,
   type PeerId,
@@ -52,10 +51,7 @@ export class RingReporter {
 
   constructor(deps: RingReporterDeps) {
     this.#deps = deps;
-    deps.transport.handle(statusKinds.vitals, ({ from }) => {
-      if (!deps.topology.isKnown(from)) throw new RedisError('ERR the sender is not a member');
-      return this.#localVitals().then(encodeVitals);
-    });
+    deps.transport.handle(peerKinds.vitals, () => this.#localVitals().then(encodeVitals));
   }
 
   /** Queries all members in parallel. A member that fails to answer is reported as such. */
@@ -91,7 +87,7 @@ export class RingReporter {
     if (coordination.membership.status(id) === 'down') return 'silent';
     try {
       return await transport
-        .call(id, statusKinds.vitals, emptyBytes, replyTimeoutMs)
+        .call(id, peerKinds.vitals, emptyBytes, replyTimeoutMs)
         .then(decodeVitals);
     } catch (error) {
       if (!isTransientError(error)) throw error;

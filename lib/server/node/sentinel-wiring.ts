@@ -40,7 +40,6 @@ export function createMasterElection(components: Components): MasterElection | u
     selfId: topology.selfId,
     ports: announcedSentinelPorts(config),
     members: () => coordination.slotMaps.current().members,
-    isMember: (id) => topology.isKnown(id),
     isUp: (id) => coordination.membership.status(id) !== 'down',
     canServe: () => condition(components) === 'serving',
   });

@@ -2,12 +2,13 @@
  * Determines which client and peer requests the node must reject in its current state, and with
  * which error.
  */
+import { peerErrorTexts } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import type { LayoutExchange } from '../../cluster/membership/layout-exchange.ts';
 import type { Refusal, ServingState } from '../../cluster/membership/serving-state.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
+import type { PeerAccess } from '../../cluster/transport/peer-messages.ts';
 import type { PeerId } from '../../cluster/transport/transport.ts';
-import type { PeerRequestCategory } from '../../replication/coordinator/peer-service.ts';
 import type { RingTime } from './ring-time.ts';
 
 const rebuilding: Refusal = {
@@ -47,15 +48,23 @@ export class ServingGuard {
     return topology.isRebuilding || this.#deps.isWiping() ? rebuilding : time.refusal;
   }
 
-  /** Throws a `RedisError` if this node must not provide the service to that peer. */
-  check(from: PeerId, service: PeerRequestCategory): void {
-    const { topology, exchange, servingState } = this.#deps;
-    if (!topology.isKnown(from)) throw new RedisError(notMemberError);
+  /** The `PeerGuard`. Unknown and removed nodes must not change anything (invariant I24). */
+  admitPeer(from: PeerId, access: Exclude<PeerAccess, 'open'>): void {
+    const { topology, exchange } = this.#deps;
+    if (!topology.isKnown(from))
+      throw new RedisError(access === 'member' ? peerErrorTexts.notMember : notMemberError);
+    if (access === 'member') return;
     if (exchange.conflictsWith(from)) {
       throw new RedisError(
         'CLUSTERDOWN layout conflict: two nodes have different ring layouts with the same version',
       );
     }
+    if (access !== 'replica') this.requireService(access);
+  }
+
+  /** Throws a `RedisError` if this node must not provide the service to its peers at the moment. */
+  requireService(service: 'read' | 'keep' | 'coordinate'): void {
+    const { servingState } = this.#deps;
     const refusal = this.current;
     if (refusal === undefined || (refusal.scope === 'writes' && service === 'read')) return;
     // A rebuilding node accepts replicated writes as soon as it has wiped its old data.

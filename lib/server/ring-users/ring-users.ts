@@ -3,21 +3,16 @@
  * records with N owners: every member holds all of them, because AUTH cannot wait for a quorum.
  */
 
-import { peerErrorTexts } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { noop } from '../../base/maybe-promise.ts';
 import { sleepFor, type Timer } from '../../base/runtime/interfaces.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
 import type { UserUpdate, UserUpdater } from '../../commands/core/deps.ts';
 import type { Session } from '../../commands/session/session.ts';
 import type { Settings } from '../../commands/settings/settings.ts';
-import {
-  answerUserExchange,
-  type ExchangeResult,
-  exchangeUsers,
-  userExchangeKind,
-} from './user-exchange.ts';
+import { answerUserExchange, type ExchangeResult, exchangeUsers } from './user-exchange.ts';
 import { UserReplica, type UserReplicaDeps } from './user-replica.ts';
 import { UserRow, type UserRowDeps } from './user-row.ts';
 
@@ -149,12 +144,6 @@ export class RingUsers implements UserUpdater {
   }
 }
 
-function serveExchanges(
-  { transport, topology }: RingUsersDeps,
-  replica: UserReplica | undefined,
-): void {
-  transport.handle(userExchangeKind, ({ from, body }) => {
-    if (!topology.isKnown(from)) throw new RedisError(peerErrorTexts.notMember);
-    return answerUserExchange(replica, body);
-  });
+function serveExchanges({ transport }: RingUsersDeps, replica: UserReplica | undefined): void {
+  transport.handle(peerKinds.users, ({ body }) => answerUserExchange(replica, body));
 }

@@ -6,6 +6,7 @@
  */
 
 import { emptyBytes, ownedCopy } from '../../base/bytes.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import {
   isTransientError,
   type PeerId,
@@ -14,7 +15,6 @@ import {
 import { decodeUserTable } from '../../redis/acl/user-table-codec.ts';
 import type { UserReplica } from './user-replica.ts';
 
-export const userExchangeKind = 105;
 const timeoutMs = 5000;
 
 /** `off` means `acl-ring-wide no`. The index is the wire code. */
@@ -43,7 +43,7 @@ export async function exchangeUsers(
 ): Promise<ExchangeResult> {
   const request = Buffer.concat([replica.digest, mode === 'push' ? replica.bytes : emptyBytes]);
   try {
-    const reply = await transport.call(peer, userExchangeKind, request, timeoutMs).then(ownedCopy);
+    const reply = await transport.call(peer, peerKinds.users, request, timeoutMs).then(ownedCopy);
     const table = reply.subarray(1);
     if (table.length > 0) {
       replica.merge(decodeUserTable(table));

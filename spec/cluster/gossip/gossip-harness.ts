@@ -235,7 +235,6 @@ export class GossipNode implements Transport {
   disk: readonly MemberEntry[] = [];
   layoutMismatches = 0;
   fingerprint: Buffer = Buffer.alloc(8);
-  readonly nonMembers = new Set<PeerId>();
   readonly #random: SeededRandom;
   #handlers = new Map<number, PeerRequestHandler>();
   #listeners: ((peer: PeerId, address: PeerAddress) => void)[] = [];
@@ -269,7 +268,7 @@ export class GossipNode implements Transport {
         const atMs = this.harness.time.nowMs;
         this.harness.changes.push({ at: this, atMs, entry, before });
       },
-      isMember: (peer) => !this.nonMembers.has(peer),
+      isMember: () => true,
     });
     this.gossip = gossip;
     gossip.start();
@@ -324,6 +323,8 @@ export class GossipNode implements Transport {
   handle(kind: number, handler: PeerRequestHandler): void {
     this.#handlers.set(kind, handler);
   }
+
+  setGuard(): void {}
 
   flush(): void {}
 

@@ -2,10 +2,10 @@
  * Tests that gossip converges despite crashes, network partitions, process pauses and false
  * rumours.
  */
+
 import { expect } from 'chai';
 import { encodeBucketEntries, encodeRumour } from '../../../lib/cluster/gossip/gossip-messages.ts';
-import { gossipKinds } from '../../../lib/cluster/gossip/peer-kinds.ts';
-import { PeerError } from '../../../lib/cluster/transport/transport.ts';
+import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
 import { createMemberEntry, GossipHarness, type GossipNode, testNodeId } from './gossip-harness.ts';
 
 const minuteMs = 60_000;
@@ -294,7 +294,7 @@ describe('gossip', () => {
     const [sender, receiver] = [harness.node(1), harness.node(0)];
     const send = (entry: ReturnType<typeof createMemberEntry>) => {
       const body = encodeBucketEntries([], [encodeRumour({ entry, accusers: [] })]);
-      return sender.call(receiver.id, gossipKinds.gossip, body, 1000);
+      return sender.call(receiver.id, peerKinds.gossip, body, 1000);
     };
     await harness.time.run(send(createMemberEntry(2)));
     expect(receiver.stateOf(2)).to.equal('down');
@@ -365,23 +365,6 @@ describe('gossip', () => {
     harness.node(2).fingerprint = Buffer.alloc(8, 1);
     await harness.time.advance(5000);
     for (const { layoutMismatches } of harness.nodes) expect(layoutMismatches).to.be.above(0);
-  });
-
-  it('rejects gossip from non-members', async () => {
-    const harness = await startHarness(3);
-    harness.node(0).nonMembers.add(testNodeId(2));
-    for (const kind of [gossipKinds.gossip, gossipKinds.relay]) {
-      const outcome = await harness.time
-        .run(
-          harness
-            .node(2)
-            .call(testNodeId(0), kind, Buffer.alloc(20), 1000)
-            .then(() => undefined),
-        )
-        .catch((error: unknown) => error);
-      expect(outcome).to.be.instanceOf(PeerError);
-      expect(String(outcome)).to.match(/no member of this ring/);
-    }
   });
 
   it('sends no messages after it is stopped', async () => {

@@ -24,6 +24,7 @@ class Pair {
       start: async () => {},
       stop: async () => {},
       handle: (kind, handler) => own.set(kind, handler),
+      setGuard: () => {},
       dial: () => {},
       resolve: (host) => [host],
       stopDialling: () => {},
@@ -65,7 +66,6 @@ class Pair {
 
 const nowhere = { host: '', port: 0 };
 const members = ['a', 'b'];
-const isMember = (peer: PeerId): boolean => members.includes(peer);
 
 describe('boot nonces', () => {
   let pair: Pair;
@@ -73,12 +73,12 @@ describe('boot nonces', () => {
 
   beforeEach(() => {
     pair = new Pair();
-    peer = new BootNonces(pair.transport('b', 'a'), 900, isMember);
+    peer = new BootNonces(pair.transport('b', 'a'), 900);
     peer.start();
   });
 
   function processOfA(nonce: number): BootNonces {
-    return new BootNonces(pair.transport('a', 'b'), nonce, isMember);
+    return new BootNonces(pair.transport('a', 'b'), nonce);
   }
 
   it('confirms the nonce of the previous process if the peer saw it', () => {

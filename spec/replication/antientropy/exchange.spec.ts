@@ -59,7 +59,7 @@ function createDeps(
       sharedWith: () => all,
       isUp: () => true,
     },
-    requireMember: noop,
+    requireVerifiedDisk: noop,
     syncRecord: (peer, recordKey) =>
       syncRecordWithPeer(deps, deps.ring.numberOf(peer) ?? -1, recordKey),
     repair: (recordKey) => repairCorruptRecord(deps, recordKey),

@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import { emptyBytes } from '../../../lib/base/bytes.ts';
+import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
 import { PeerError } from '../../../lib/cluster/transport/transport.ts';
 import { plainSibling, putCoveringAll, siblingKind } from '../../../lib/model/causal/record.ts';
 import { SlotSet, slotSetBytes } from '../../../lib/model/ring/slot-set.ts';
-import { antiEntropyKinds } from '../../../lib/replication/antientropy/peer-kinds.ts';
 import { Reaper } from '../../../lib/replication/antientropy/reaper.ts';
 import { ReaperClient } from '../../../lib/replication/antientropy/reaper-client.ts';
 import type { ReaperDeps } from '../../../lib/replication/antientropy/reaper-deps.ts';
@@ -59,12 +59,12 @@ function startReaper(harness: ReplicaHarness, hinted: readonly RecordKey[]): Rea
   };
   const handlers = new Map<number, (body: Buffer) => Buffer>([
     [
-      antiEntropyKinds.confirm,
+      peerKinds.confirmDead,
       (body: Buffer) => Buffer.alloc(decodePurgeEntries(body).entries.length, 1),
     ],
-    [antiEntropyKinds.purge, purge],
-    [antiEntropyKinds.recentStrays, () => Buffer.alloc(slotSetBytes)],
-    [antiEntropyKinds.strays, () => strays],
+    [peerKinds.purge, purge],
+    [peerKinds.recentStrays, () => Buffer.alloc(slotSetBytes)],
+    [peerKinds.strays, () => strays],
   ]);
   const deps = {
     system: harness.time.system(() => true),
@@ -86,7 +86,6 @@ function startReaper(harness: ReplicaHarness, hinted: readonly RecordKey[]): Rea
       replica: harness.replica,
       trees: harness.trees,
       graceMs,
-      requireMember: () => {},
     },
     ring: {
       ...{ self: 'a', version: 1, holders: ['a', 'b'], isLayoutStable: true, isHealthy: true },
@@ -117,7 +116,7 @@ describe('tombstone reaper', () => {
   it('continues with the remaining records when a purge request times out', async () => {
     const { harness, service, fail } = await startWithTombstones(3000);
     await harness.time.advance(graceMs - 5000);
-    fail.add(antiEntropyKinds.purge);
+    fail.add(peerKinds.purge);
     await harness.time.advance(25_000);
     expect(fail.size).to.equal(0);
     expect(service.reaped).to.equal(3000);

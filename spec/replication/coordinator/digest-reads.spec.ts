@@ -1,10 +1,10 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { Deferred } from '../../../lib/base/maybe-promise.ts';
+import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
 import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
 import { visibleSibling } from '../../../lib/model/causal/visibility.ts';
 import type { VisibleValue } from '../../../lib/model/strings/update.ts';
-import { coordinatorKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
 import { DigestReads } from '../../../lib/replication/coordinator/reads/digest-reads.ts';
 import { compareStatus } from '../../../lib/replication/coordinator/reads/read-messages.ts';
 import type { RecordKey } from '../../../lib/storage/records/record-key.ts';
@@ -89,7 +89,7 @@ describe('digest reads', () => {
       harness.handled.length = 0;
       await readAll(harness, harness.node('a'), recordKeys, r);
       expect(harness.handled.map(([, , kind]) => kind)).to.deep.equal(
-        Array.from({ length: expectedRequests }, () => coordinatorKinds.compare),
+        Array.from({ length: expectedRequests }, () => peerKinds.compare),
       );
       expect(new Set(harness.handled.map(([, to]) => to)).size).to.equal(expectedRequests);
     }
@@ -133,7 +133,7 @@ describe('digest reads', () => {
     const readers = [a, b].map((node) => readAll(harness, node, [recordKey], 2));
     const [own, other] = readers.map((read) => read.then(([seen]) => seen?.bytes.toString()));
     expect(await harness.time.run(other as Promise<string>)).to.equal('1');
-    expect(harness.handled.map(([, , kind]) => kind)).not.to.include(coordinatorKinds.replicate);
+    expect(harness.handled.map(([, , kind]) => kind)).not.to.include(peerKinds.replicate);
     delivery.resolve();
     expect(await harness.time.run(own as Promise<string>)).to.equal('2');
     await harness.end();
@@ -149,7 +149,7 @@ describe('digest reads', () => {
     for (const recordKey of recordKeys)
       for (const node of others) await node.mergeRecord(recordKey, written(1));
     for (const { handlers } of others) {
-      handlers.set(coordinatorKinds.compare, () =>
+      handlers.set(peerKinds.compare, () =>
         Buffer.of(compareStatus.different, compareStatus.different, 200),
       );
     }

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { addListener, Deferred, noop } from '../../../lib/base/maybe-promise.ts';
+import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
 import { PeerError, type Transport } from '../../../lib/cluster/transport/transport.ts';
 import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
-import { coordinatorKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
 import { ElementReads } from '../../../lib/replication/coordinator/reads/element-reads.ts';
 import { elementRecordKey, type RecordKey } from '../../../lib/storage/records/record-key.ts';
 import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
@@ -29,7 +29,7 @@ describe('synchronizing a collection from another owner', () => {
     const { deps } = harness.node('a');
     const reads = new ElementReads(deps);
     const requests = (): number =>
-      harness.handled.filter(([, , kind]) => kind === coordinatorKinds.elements).length;
+      harness.handled.filter(([, , kind]) => kind === peerKinds.elements).length;
 
     const results: Promise<boolean>[] = [];
     for (let count = 0; count < 10; count += 1) {
@@ -100,7 +100,7 @@ describe('synchronizing a collection from another owner', () => {
     }
     const reads = new ElementReads(harness.node('a').deps);
     await harness.time.run(Promise.resolve(reads.confirm(meta, 2)));
-    const requests = harness.handled.filter(([, , kind]) => kind === coordinatorKinds.elements);
+    const requests = harness.handled.filter(([, , kind]) => kind === peerKinds.elements);
     expect(requests).to.have.length(1);
     await harness.end();
   });

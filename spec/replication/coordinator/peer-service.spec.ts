@@ -1,10 +1,11 @@
 /** Tests the peer request handlers with raw messages. */
+
 import { expect } from 'chai';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
+import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
 import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
 import { makeVersionVector } from '../../../lib/model/causal/version-vector.ts';
 import { headerForWrite } from '../../../lib/replication/coordinator/common/message-header.ts';
-import { coordinatorKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
 import {
   decodeReplicateResponse,
   encodeReplicate,
@@ -23,7 +24,7 @@ describe('PeerService', () => {
       ageMs: 0,
       sendPart: () => {},
     };
-    for (const kind of [coordinatorKinds.count, coordinatorKinds.randomKey]) {
+    for (const kind of [peerKinds.count, peerKinds.randomKey]) {
       const handler = harness.node('a').handlers.get(kind);
       expect(() => handler?.(request)).to.throw(CodecError, 'truncated');
     }
@@ -47,7 +48,7 @@ describe('PeerService', () => {
       concurrentRecord(2),
     );
     const request = { from: nodeIdOf('b'), fromHost: 'b', body, ageMs: 0, sendPart: () => {} };
-    const response = handlers.get(coordinatorKinds.replicate)?.(request);
+    const response = handlers.get(peerKinds.replicate)?.(request);
     // The transport reuses the frame's buffer after the tick.
     body.fill(0xdd);
     const merged = decodeReplicateResponse(Buffer.from((await harness.time.run(response)) ?? ''));

@@ -331,7 +331,11 @@ export class ReplicationTestNode {
       heldByAll: async () => new Set(),
     });
     this.handoff = new HintedHandoff(this.deps, () => false);
-    this.operations = new Operations(this.deps, { topology, ownSlots: undefined, checkPeer: noop });
+    this.operations = new Operations(this.deps, {
+      topology,
+      ownSlots: undefined,
+      requireService: noop,
+    });
     this.operations.start({
       runCommands: (...request) => this.runCommands(...request),
       runOperation: () => null,
@@ -409,6 +413,7 @@ function createTransport(harness: ReplicationHarness, node: ReplicationTestNode)
     start: async () => undefined,
     stop: async () => undefined,
     handle: (kind, handler) => node.handlers.set(kind, handler),
+    setGuard: () => undefined,
     dial: () => undefined,
     stopDialling: () => undefined,
     call,

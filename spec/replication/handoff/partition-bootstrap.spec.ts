@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
+import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
 import { mergeRecords, type Record } from '../../../lib/model/causal/record.ts';
-import { coordinatorKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
 import type { RecordKey } from '../../../lib/storage/records/record-key.ts';
 import { smallRecord } from '../../model/causal/arbitraries.ts';
 import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
@@ -81,7 +81,7 @@ describe('partition bootstrap', () => {
     await harness.adopt(layout, 'b');
     await harness.until(() => topology.pending.length === 0);
     const requests = harness.handled.filter(([from, , kind]) => {
-      return from === nodeIdOf('d') && kind === coordinatorKinds.transfer;
+      return from === nodeIdOf('d') && kind === peerKinds.transfer;
     });
     expect(new Set(requests.map(([, to]) => to))).to.deep.equal(
       new Set([nodeIdOf('b'), nodeIdOf('c')]),
@@ -114,7 +114,7 @@ describe('partition bootstrap', () => {
     await harness.addNode('d');
     await harness.adopt(harness.next(joinChange('d')));
     const pages = (): number =>
-      harness.handled.filter(([, , kind]) => kind === coordinatorKinds.transfer).length;
+      harness.handled.filter(([, , kind]) => kind === peerKinds.transfer).length;
     while (pages() < 8) await harness.time.advance(1);
     expect(harness.node('d').topology.pending).not.to.deep.equal([]);
     harness.down.add(nodeIdOf('a'));
@@ -139,7 +139,7 @@ describe('partition bootstrap', () => {
       await harness.adopt(harness.next(joinChange('d')));
       await harness.until(() => harness.node('d').topology.pending.length === 0);
       await harness.end();
-      return harness.handled.filter(([, , kind]) => kind === coordinatorKinds.transfer).length;
+      return harness.handled.filter(([, , kind]) => kind === peerKinds.transfer).length;
     };
     const rowsPerPage = 128;
     expect((await pagesFor(5 * rowsPerPage - 1)) - (await pagesFor(0))).to.equal(4);

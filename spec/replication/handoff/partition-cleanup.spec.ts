@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
+import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
 import type { Record } from '../../../lib/model/causal/record.ts';
-import { coordinatorKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
 import type { RecordKey } from '../../../lib/storage/records/record-key.ts';
 import { smallRecord } from '../../model/causal/arbitraries.ts';
 import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
@@ -129,7 +129,7 @@ describe('partition cleanup on a former owner', () => {
     await harness.adopt(harness.next(joinChange('d')));
     await harness.until(() => harness.isStable());
     expect(await d.stored()).to.deep.equal([]);
-    const pushed = harness.handled.filter(([, , kind]) => kind === coordinatorKinds.replicate);
+    const pushed = harness.handled.filter(([, , kind]) => kind === peerKinds.replicate);
     expect(pushed).to.deep.equal([]);
     await harness.end();
   });

@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
+import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
 import { PeerError } from '../../../lib/cluster/transport/transport.ts';
 import { slotCount } from '../../../lib/model/ring/slots.ts';
-import { coordinatorKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
 import {
   decodeTransferPage,
   decodeTransferRequest,
@@ -106,7 +106,7 @@ describe('TransferService', () => {
   ): Promise<TransferPage> {
     const body = encodeTransferRequest({ version, slots: all, resumeAfter: undefined, hashes: [] });
     const { transport } = harness.node('d').deps;
-    const response = transport.call(nodeIdOf(name), coordinatorKinds.transfer, body, 1000);
+    const response = transport.call(nodeIdOf(name), peerKinds.transfer, body, 1000);
     return decodeTransferPage(await harness.time.run(response));
   }
 

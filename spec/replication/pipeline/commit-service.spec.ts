@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import { StoreError } from '../../../lib/base/errors.ts';
+import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
 import { plainSibling } from '../../../lib/model/causal/record.ts';
 import type { CommitHeader } from '../../../lib/replication/pipeline/commit-messages.ts';
 import { commitStatus, encodeCommit } from '../../../lib/replication/pipeline/commit-messages.ts';
-import { pipelineKinds } from '../../../lib/replication/pipeline/peer-kinds.ts';
 import type { RecordKey } from '../../../lib/storage/records/record-key.ts';
 import { recordKeyOf, setMutation } from '../../storage/replica/replica-harness.ts';
 import {
@@ -49,9 +49,7 @@ describe('storing commits', () => {
   }
 
   async function store(...commits: readonly Buffer[]): Promise<readonly number[]> {
-    return [
-      ...(await harness.time.run(deliver(node, pipelineKinds.commit, Buffer.concat(commits)))),
-    ];
+    return [...(await harness.time.run(deliver(node, peerKinds.commit, Buffer.concat(commits))))];
   }
 
   it('stores or refuses each transaction of a message as a whole', async () => {

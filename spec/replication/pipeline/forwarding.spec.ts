@@ -2,9 +2,9 @@ import { expect } from 'chai';
 import { peerErrorTexts } from '../../../lib/base/error-codes.ts';
 import { RedisError } from '../../../lib/base/errors.ts';
 import { Deferred, noop } from '../../../lib/base/maybe-promise.ts';
+import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
 import { decodeReply } from '../../../lib/redis/resp/reply-codec.ts';
 import { maxMessageBytes } from '../../../lib/replication/coordinator/common/outbox.ts';
-import { pipelineKinds } from '../../../lib/replication/pipeline/peer-kinds.ts';
 import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
 import {
   ReplicationHarness,
@@ -44,7 +44,7 @@ describe('forwarding', () => {
       operations.coordinator.update(0, one.key, at % 2 === 0 ? increment : setTo('1')),
     );
     await harness.time.run(Promise.all([...writes, operations.runOn(coordinator.id, key)]));
-    expect(countHandled(harness, pipelineKinds.forward)).to.equal(2);
+    expect(countHandled(harness, peerKinds.forward)).to.equal(2);
     for (const one of keys) expect(await storedValue(harness, one)).to.equal('1');
   });
 
@@ -66,7 +66,7 @@ describe('forwarding', () => {
     ]);
     slow.resolve(Buffer.from('late'));
     expect(`${await harness.time.run(first)}`).to.equal('late');
-    expect(countHandled(harness, pipelineKinds.forward)).to.equal(1);
+    expect(countHandled(harness, peerKinds.forward)).to.equal(1);
   });
 
   it('fails only the unanswered requests of a message when the link breaks', async () => {
@@ -97,7 +97,7 @@ describe('forwarding', () => {
         () => null,
       );
     expect(await run(start)).to.match(/^UNCERTAIN the reply .* cannot be read/);
-    coordinator.handlers.set(pipelineKinds.forward, () => Buffer.of(0));
+    coordinator.handlers.set(peerKinds.forward, () => Buffer.of(0));
     expect(await run(start)).to.match(/^UNCERTAIN/);
   });
 

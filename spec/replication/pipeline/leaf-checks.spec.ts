@@ -1,7 +1,6 @@
 import { expect } from 'chai';
 import { Deferred, noop } from '../../../lib/base/maybe-promise.ts';
-import { coordinatorKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
-import { pipelineKinds } from '../../../lib/replication/pipeline/peer-kinds.ts';
+import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
 import { recordKeyOf, setMutation } from '../../storage/replica/replica-harness.ts';
 import {
   ReplicationHarness,
@@ -29,9 +28,7 @@ describe('the leaf check before a write', () => {
     const { after } = await harness.time.run(
       executeOn(coordinator, recordKey, increment, { w: 3 }),
     );
-    const reads =
-      countHandled(harness, coordinatorKinds.compare) +
-      countHandled(harness, coordinatorKinds.read);
+    const reads = countHandled(harness, peerKinds.compare) + countHandled(harness, peerKinds.read);
     return [`${after?.bytes}`, reads > 0];
   }
 
@@ -45,7 +42,7 @@ describe('the leaf check before a write', () => {
       executeOn(coordinator, recordKeyOf(`k${at}`), increment),
     );
     await harness.time.run(Promise.all(writes));
-    expect(countHandled(harness, pipelineKinds.checkLeaves)).to.equal(1);
+    expect(countHandled(harness, peerKinds.checkLeaves)).to.equal(1);
   });
 
   it('detects a write that the coordinator has missed', async () => {
@@ -78,10 +75,9 @@ describe('the leaf check before a write', () => {
       Object.defineProperty(deps.trees, 'complete', { value: false }),
     'may have lost rows': ({ deps }) =>
       Object.defineProperty(deps.damage, 'isPossible', { value: true }),
-    'does not respond': ({ handlers }) =>
-      handlers.set(pipelineKinds.checkLeaves, () => new Deferred()),
+    'does not respond': ({ handlers }) => handlers.set(peerKinds.checkLeaves, () => new Deferred()),
     'sends a truncated response': ({ handlers }) =>
-      handlers.set(pipelineKinds.checkLeaves, () => Buffer.of(1)),
+      handlers.set(peerKinds.checkLeaves, () => Buffer.of(1)),
   };
   for (const [what, inject] of Object.entries(faults)) {
     it(`falls back to a quorum read if the peer ${what}`, async () => {

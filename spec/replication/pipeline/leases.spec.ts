@@ -3,6 +3,7 @@ import { peerErrorTexts } from '../../../lib/base/error-codes.ts';
 import { Deferred } from '../../../lib/base/maybe-promise.ts';
 import { InFlight } from '../../../lib/cluster/leadership/in-flight.ts';
 import { BusyPeriods } from '../../../lib/cluster/transport/busy-periods.ts';
+import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
 import type { PeerRequestHandler } from '../../../lib/cluster/transport/transport.ts';
 import { LeaseGrantor } from '../../../lib/replication/pipeline/lease-grantor.ts';
 import {
@@ -16,7 +17,6 @@ import {
   type SharedTransactionState,
   TransactionService,
 } from '../../../lib/replication/pipeline/transaction-service.ts';
-import { transactionKinds } from '../../../lib/replication/transactions/peer-kinds.ts';
 import { KeyLocator } from '../../../lib/storage/records/record-key.ts';
 import { ManualTime } from '../../support/manual-time.ts';
 import { ReplicationHarness } from '../coordinator/replication-harness.ts';
@@ -102,7 +102,7 @@ describe('a granted lease', () => {
         handle: (kind: number, handler: PeerRequestHandler) => handlers.set(kind, handler),
       },
     } as unknown as ConstructorParameters<typeof TransactionService>[0];
-    const shared = { grantor: new LeaseGrantor(deps, locks), checkAllowed: () => undefined };
+    const shared = { grantor: new LeaseGrantor(deps, locks) };
     new TransactionService(deps, shared as unknown as SharedTransactionState).start();
     const request = (kind: number, body: Buffer) =>
       handlers.get(kind)?.({ from: 'n2', fromHost: 'n2', ageMs: 0, sendPart: () => {}, body });
@@ -112,10 +112,10 @@ describe('a granted lease', () => {
   it('cannot be renewed after the grantor steps down', async () => {
     const leadership = { grantsLeases: true };
     const { request } = startGrantor(leadership);
-    await request(transactionKinds.acquireLease, encodeLeaseRequest(1, [recordKey]));
-    expect(request(transactionKinds.renewLease, encodeLeaseId(1))).to.have.length(0);
+    await request(peerKinds.acquireLease, encodeLeaseRequest(1, [recordKey]));
+    expect(request(peerKinds.renewLease, encodeLeaseId(1))).to.have.length(0);
     leadership.grantsLeases = false;
-    expect(() => request(transactionKinds.renewLease, encodeLeaseId(1))).to.throw(
+    expect(() => request(peerKinds.renewLease, encodeLeaseId(1))).to.throw(
       peerErrorTexts.notCoordinator,
     );
   });
@@ -125,7 +125,7 @@ describe('a granted lease', () => {
     const { request, locks } = startGrantor(leadership);
     const unlock = await locks.lock([recordKey.slot]);
     const response = Promise.resolve(
-      request(transactionKinds.acquireLease, encodeLeaseRequest(1, [recordKey])),
+      request(peerKinds.acquireLease, encodeLeaseRequest(1, [recordKey])),
     );
     leadership.grantsLeases = false;
     unlock();
@@ -164,11 +164,11 @@ describe('an acquired lease', () => {
     for (const listener of listeners) listener();
     lease.release();
     expect(sent).to.deep.equal([
-      transactionKinds.acquireLease,
-      transactionKinds.renewLease,
+      peerKinds.acquireLease,
+      peerKinds.renewLease,
       'flush',
       'commits',
-      transactionKinds.releaseLease,
+      peerKinds.releaseLease,
     ]);
     expect(listeners.size).to.equal(0);
     await harness.end();

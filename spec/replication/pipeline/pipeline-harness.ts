@@ -4,6 +4,7 @@ import { ByteReader } from '../../../lib/base/byte-reader.ts';
 import { ByteWriter } from '../../../lib/base/byte-writer.ts';
 import { RedisError } from '../../../lib/base/errors.ts';
 import { noop } from '../../../lib/base/maybe-promise.ts';
+import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
 import type { PeerRequest } from '../../../lib/cluster/transport/transport.ts';
 import type { Record } from '../../../lib/model/causal/record.ts';
 import { winningSibling } from '../../../lib/model/causal/visibility.ts';
@@ -24,8 +25,6 @@ import {
   encodeLeaseId,
   encodeLeaseRequest,
 } from '../../../lib/replication/pipeline/lease-messages.ts';
-import { pipelineKinds } from '../../../lib/replication/pipeline/peer-kinds.ts';
-import { transactionKinds } from '../../../lib/replication/transactions/peer-kinds.ts';
 import { noActors } from '../../../lib/storage/records/actor-allocator.ts';
 import type { RecordKey } from '../../../lib/storage/records/record-key.ts';
 import { liveRecordStatus } from '../../../lib/storage/records/record-state.ts';
@@ -111,12 +110,7 @@ export async function executeOn(
     skipsLease: ring.coordinatorOf(recordKey.slot) !== ring.self,
     ...options,
   };
-  const reply = await deliver(
-    node,
-    pipelineKinds.forward,
-    encodeForwardedRequests([request]),
-    message,
-  );
+  const reply = await deliver(node, peerKinds.forward, encodeForwardedRequests([request]), message);
   const { isError, bytes } = readForwardedResult(new ByteReader('a reply', reply));
   if (isError) throw new RedisError(bytes.toString());
   return decodeUpdateResult(bytes);
@@ -130,12 +124,12 @@ export async function holdKey(
   const [grantor] = ownersOf(harness, recordKey);
   const send = (kind: number): void => void deliver(grantor, kind, encodeLeaseId(1));
   await harness.time.run(
-    deliver(grantor, transactionKinds.acquireLease, encodeLeaseRequest(1, [recordKey])),
+    deliver(grantor, peerKinds.acquireLease, encodeLeaseRequest(1, [recordKey])),
   );
-  const renewals = harness.time.timers().every(50, () => send(transactionKinds.renewLease));
+  const renewals = harness.time.timers().every(50, () => send(peerKinds.renewLease));
   return () => {
     renewals.cancel();
-    send(transactionKinds.releaseLease);
+    send(peerKinds.releaseLease);
   };
 }
 

@@ -1,9 +1,8 @@
 import { expect } from 'chai';
 import { Deferred, noop } from '../../../lib/base/maybe-promise.ts';
+import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
 import type { Update } from '../../../lib/model/strings/update.ts';
-import { coordinatorKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
 import { decodeCommits } from '../../../lib/replication/pipeline/commit-messages.ts';
-import { pipelineKinds } from '../../../lib/replication/pipeline/peer-kinds.ts';
 import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
 import {
   ReplicationHarness,
@@ -75,9 +74,9 @@ describe('the write pipeline', () => {
 
   it('stores queued edits of a string as one write, and gives each its own result', async () => {
     const release = await holdKey(harness, recordKey);
-    const store = peer.handlers.get(pipelineKinds.commit);
+    const store = peer.handlers.get(peerKinds.commit);
     let commits = 0;
-    peer.handlers.set(pipelineKinds.commit, (request) => {
+    peer.handlers.set(peerKinds.commit, (request) => {
       commits += decodeCommits(request.body).length;
       return store?.(request) ?? Buffer.alloc(0);
     });
@@ -105,7 +104,7 @@ describe('the write pipeline', () => {
 
   it('reports every edit as UNCERTAIN when their shared write misses its quorum', async () => {
     const release = await holdKey(harness, recordKey);
-    silence(pipelineKinds.commit, coordinatorKinds.replicate);
+    silence(peerKinds.commit, peerKinds.replicate);
     const outcomes = [1, 2, 3].map(() => outcomeOf(() => executeOn(node, recordKey, increment)));
     release();
     for (const outcome of await harness.time.run(Promise.all(outcomes)))
@@ -113,7 +112,7 @@ describe('the write pipeline', () => {
   });
 
   it('gives a large commit more time', async () => {
-    silence(pipelineKinds.commit);
+    silence(peerKinds.commit);
     expect(await timed(() => writeFields(1000))).to.equal('UNCERTAIN after 3');
   });
 
@@ -126,9 +125,9 @@ describe('the write pipeline', () => {
   });
 
   for (const [stage, kinds] of [
-    ['route', [pipelineKinds.forward]],
-    ['load', [pipelineKinds.checkLeaves, coordinatorKinds.compare, coordinatorKinds.read]],
-    ['commit', [pipelineKinds.commit, coordinatorKinds.replicate]],
+    ['route', [peerKinds.forward]],
+    ['load', [peerKinds.checkLeaves, peerKinds.compare, peerKinds.read]],
+    ['commit', [peerKinds.commit, peerKinds.replicate]],
   ] as const) {
     it(`frees the permits, locks and cohorts of requests that time out in the ${stage} stage`, async () => {
       const saved = [...harness.nodes.values()].map(

@@ -1,10 +1,10 @@
 import { expect } from 'chai';
+import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
 import { type Timestamp, timestampFromMs } from '../../../lib/model/causal/hybrid-clock.ts';
 import type { Record } from '../../../lib/model/causal/record.ts';
 import { siblingKind } from '../../../lib/model/causal/record.ts';
 import { winningSibling } from '../../../lib/model/causal/visibility.ts';
 import type { UpdateResult } from '../../../lib/replication/coordinator/common/coordinator.ts';
-import { pipelineKinds } from '../../../lib/replication/pipeline/peer-kinds.ts';
 import type { RecordKey } from '../../../lib/storage/records/record-key.ts';
 import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
 import { nodeIdOf, ReplicationHarness } from '../coordinator/replication-harness.ts';
@@ -52,7 +52,7 @@ describe('batched replication', () => {
     await setAll(harness, recordKeys);
     await harness.time.advance(100);
     expect(harness.handled).to.have.deep.members(
-      ['b', 'c'].map((name) => [nodeIdOf('a'), nodeIdOf(name), pipelineKinds.commit]),
+      ['b', 'c'].map((name) => [nodeIdOf('a'), nodeIdOf(name), peerKinds.commit]),
     );
     for (const recordKey of recordKeys) {
       expect(await valuesOf(harness, recordKey)).to.deep.equal(['new', 'new', 'new']);

@@ -1,11 +1,9 @@
 import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
+import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
 import { winningSibling } from '../../../lib/model/causal/visibility.ts';
-import { coordinatorKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
 import { decodeCommits } from '../../../lib/replication/pipeline/commit-messages.ts';
 import { encodeLeaseRequest } from '../../../lib/replication/pipeline/lease-messages.ts';
-import { pipelineKinds } from '../../../lib/replication/pipeline/peer-kinds.ts';
-import { transactionKinds } from '../../../lib/replication/transactions/peer-kinds.ts';
 import type {
   Transaction,
   TransactionManager,
@@ -20,7 +18,7 @@ import {
 import { executeOn, outcomeOf, ownersOf, setTo } from './pipeline-harness.ts';
 
 const lateMs = 50;
-const readKinds = [pipelineKinds.checkLeaves, coordinatorKinds.compare, coordinatorKinds.read];
+const readKinds = [peerKinds.checkLeaves, peerKinds.compare, peerKinds.read];
 
 function transactionsOf({ operations }: ReplicationTestNode): TransactionManager {
   return operations.transactions;
@@ -67,7 +65,7 @@ async function withSlowReplication(
   };
   await harness.time.run(set('old'));
   for (const node of harness.nodes.values()) {
-    if (node !== first) delayRequests(harness, node, pipelineKinds.commit, lateMs);
+    if (node !== first) delayRequests(harness, node, peerKinds.commit, lateMs);
   }
   first.replicaHarness.disk.slowness = 20;
   void set('new');
@@ -117,7 +115,7 @@ describe('a ring transaction', () => {
     const harness = await ReplicationHarness.of(1, 'abc');
     const { isCoordinator } = locateKey(harness);
     const first = [...harness.nodes.values()].find(isCoordinator) as ReplicationTestNode;
-    slowDown(harness, ...readKinds, pipelineKinds.commit);
+    slowDown(harness, ...readKinds, peerKinds.commit);
     const write = ({ coordinator }: Transaction): string => {
       void coordinator.update(0, key, { kind: 'set', bytes: key, expireAtMs: 0 });
       return 'written';
@@ -149,7 +147,7 @@ describe('a ring transaction', () => {
     const grantor = ring.idOf(ring.numberOf(other.id) ?? -1);
     const asked = transport.call(
       grantor,
-      transactionKinds.acquireLease,
+      peerKinds.acquireLease,
       encodeLeaseRequest(1, [recordKey]),
       lateMs,
     );
@@ -191,9 +189,9 @@ describe('a ring transaction', () => {
     const nodes = [...harness.nodes.values()];
     const transactions = transactionsOf(nodes.find(isCoordinator) as ReplicationTestNode);
     const { handlers, deps } = nodes.find((node) => !isCoordinator(node)) as ReplicationTestNode;
-    const store = handlers.get(pipelineKinds.commit);
+    const store = handlers.get(peerKinds.commit);
     const commitCounts: number[] = [];
-    handlers.set(pipelineKinds.commit, (request) => {
+    handlers.set(peerKinds.commit, (request) => {
       commitCounts.push(decodeCommits(request.body).length);
       return store?.(request) ?? Buffer.alloc(0);
     });
@@ -226,8 +224,8 @@ describe('a ring transaction', () => {
     const transactions = transactionsOf(nodes.find(isCoordinator) as ReplicationTestNode);
     const { handlers } = nodes.find((node) => !isCoordinator(node)) as ReplicationTestNode;
     const messages: string[] = [];
-    const store = handlers.get(pipelineKinds.commit);
-    handlers.set(pipelineKinds.commit, (request) => {
+    const store = handlers.get(peerKinds.commit);
+    handlers.set(peerKinds.commit, (request) => {
       const taken = decodeCommits(request.body).flatMap(({ pop }) => pop?.popped ?? []);
       if (taken.length > 0)
         messages.push(taken.flatMap(({ elements }) => elements.map(({ name }) => name)).join(''));
@@ -278,7 +276,7 @@ describe('a ring transaction', () => {
     const [first, ...others] = ownersOf(harness, recordKey);
     let isRefusing = true;
     for (const node of others) {
-      for (const kind of [pipelineKinds.commit, coordinatorKinds.replicate]) {
+      for (const kind of [peerKinds.commit, peerKinds.replicate]) {
         const handler = node.handlers.get(kind);
         node.handlers.set(kind, (request) => {
           if (isRefusing) throw new RedisError('MISCONF the disk is full');
@@ -286,7 +284,7 @@ describe('a ring transaction', () => {
         });
       }
       // Background read repair must not be what delivers the value in time.
-      delayRequests(harness, node, coordinatorKinds.replicate, lateMs);
+      delayRequests(harness, node, peerKinds.replicate, lateMs);
     }
     const countCopies = async (): Promise<number> => {
       const records = await Promise.all(others.map((node) => node.read(recordKey)));
@@ -311,9 +309,9 @@ describe('a ring transaction', () => {
     // A further write reaches only the coordinator, while its quorum read is repairing the key.
     let isWritten = false;
     for (const node of harness.nodes.values()) {
-      delayRequests(harness, node, coordinatorKinds.replicate, lateMs);
-      const repair = node.handlers.get(coordinatorKinds.replicate);
-      node.handlers.set(coordinatorKinds.replicate, (request) => {
+      delayRequests(harness, node, peerKinds.replicate, lateMs);
+      const repair = node.handlers.get(peerKinds.replicate);
+      node.handlers.set(peerKinds.replicate, (request) => {
         if (!isWritten) void writeLocally('new');
         isWritten = true;
         return repair?.(request) ?? Buffer.alloc(0);
@@ -355,7 +353,7 @@ describe('a ring transaction', () => {
         await harness.adopt(harness.next(joinChange('d')));
       }
       for (const node of harness.nodes.values()) {
-        for (const kind of [coordinatorKinds.replicate, pipelineKinds.commit]) {
+        for (const kind of [peerKinds.replicate, peerKinds.commit]) {
           delayRequests(harness, node, kind, 4 * lateMs);
         }
       }

@@ -2,8 +2,8 @@ import { expect } from 'chai';
 import { peerErrorTexts } from '../../../lib/base/error-codes.ts';
 import { Deferred, noop } from '../../../lib/base/maybe-promise.ts';
 import { maxReroutes } from '../../../lib/cluster/leadership/leadership.ts';
+import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
 import { PeerError } from '../../../lib/cluster/transport/transport.ts';
-import { pipelineKinds } from '../../../lib/replication/pipeline/peer-kinds.ts';
 import type { TransactionOptions } from '../../../lib/replication/transactions/transaction.ts';
 import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
 import {
@@ -36,7 +36,7 @@ describe('routing', () => {
     const { call } = transport;
     const receivers: string[] = [];
     transport.call = (peer, kind, ...rest) => {
-      const error = kind === pipelineKinds.forward ? errors[receivers.push(peer) - 1] : undefined;
+      const error = kind === peerKinds.forward ? errors[receivers.push(peer) - 1] : undefined;
       if (error === undefined) return call(peer, kind, ...rest);
       const response = new Deferred<Buffer>();
       harness.time.timers().after(1, () => response.reject(error));

@@ -1,12 +1,12 @@
 import { expect } from 'chai';
 import { Deferred } from '../../../lib/base/maybe-promise.ts';
+import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
 import {
   KeyWaits,
   lingerMs,
   maxIdleWatches,
   type WaitRequest,
 } from '../../../lib/replication/transactions/key-waits.ts';
-import { transactionKinds } from '../../../lib/replication/transactions/peer-kinds.ts';
 import { WaitQueues } from '../../../lib/replication/transactions/wait-queues.ts';
 import { KeyLocator } from '../../../lib/storage/records/record-key.ts';
 import { ManualTime } from '../../support/manual-time.ts';
@@ -29,8 +29,8 @@ describe('KeyWaits', () => {
     const bodies: Buffer[] = [];
     const locator = new KeyLocator(Buffer.alloc(16));
     const nameOf = new Map<number, string>([
-      [transactionKinds.join, 'join'],
-      [transactionKinds.leave, 'leave'],
+      [peerKinds.joinWait, 'join'],
+      [peerKinds.leaveWait, 'leave'],
     ]);
     const deps = {
       system: time.system(),

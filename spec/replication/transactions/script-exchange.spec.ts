@@ -32,7 +32,7 @@ class Members {
           return response;
         },
       },
-      { others, isUp: () => true, requireMember: noop },
+      { others, isUp: () => true },
     );
     exchange.start({
       scripts: { sourceOf: () => undefined, loaded: () => [], learn: noop, flush: noop },

@@ -1,6 +1,5 @@
 import { expect } from 'chai';
 import type { Refusal } from '../../../lib/cluster/membership/serving-state.ts';
-import type { PeerRequestCategory } from '../../../lib/replication/coordinator/peer-service.ts';
 import { ServingGuard } from '../../../lib/server/node/serving-guard.ts';
 
 interface State {
@@ -27,11 +26,11 @@ function createGuard(state: State): ServingGuard {
 
 /** Returns the services (read, keep, coordinate) that a node in this state provides to the peer. */
 function allowedServices(state: State, from = 'member'): string {
-  const services: readonly PeerRequestCategory[] = ['read', 'keep', 'coordinate'];
+  const services = ['read', 'keep', 'coordinate'] as const;
   const guard = createGuard(state);
-  const isAllowed = (service: PeerRequestCategory): boolean => {
+  const isAllowed = (service: (typeof services)[number]): boolean => {
     try {
-      guard.check(from, service);
+      guard.admitPeer(from, service);
       return true;
     } catch {
       return false;

@@ -77,9 +77,9 @@ export const brokenBuilds: readonly Mutant[] = [
       },
       {
         file: 'lib/replication/antientropy/reaper.ts',
-        find: 'await this.#owners.broadcast(batch.owners, antiEntropyKinds.purge, purgeable, runLocally);',
+        find: 'await this.#owners.broadcast(batch.owners, peerKinds.purge, purgeable, runLocally);',
         replace:
-          'await this.#owners.broadcast(batch.owners, antiEntropyKinds.purge, purgeable, runLocally).catch(() => []);',
+          'await this.#owners.broadcast(batch.owners, peerKinds.purge, purgeable, runLocally).catch(() => []);',
       },
     ],
   },

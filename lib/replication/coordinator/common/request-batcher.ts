@@ -47,7 +47,7 @@ const initialBufferBytes = 1024;
 export class RequestBatcher {
   readonly #outbox: Outbox<RequestBatch>;
 
-  /** `kind` is a message type from `peer-kinds.ts`. */
+  /** `kind` is a message type from `peer-messages.ts`. */
   constructor(deps: RequestBatcherDeps, kind: number) {
     this.#outbox = new Outbox(deps.transport, (member) => new RequestBatch(deps, member, kind));
   }

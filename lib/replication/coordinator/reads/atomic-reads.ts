@@ -13,6 +13,7 @@ import type { ByteWriter } from '../../../base/byte-writer.ts';
 import { emptyBytes, sameBytes } from '../../../base/bytes.ts';
 import type { MaybePromise } from '../../../base/maybe-promise.ts';
 import { andThen, awaitAll, Deferred, isPromise } from '../../../base/maybe-promise.ts';
+import { peerKinds } from '../../../cluster/transport/peer-messages.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import {
   decodeRecord,
@@ -23,7 +24,6 @@ import { withoutFlushed } from '../../../model/causal/visibility.ts';
 import type { VisibleValue } from '../../../model/strings/update.ts';
 import { distinctKeys, type RecordKey } from '../../../storage/records/record-key.ts';
 import type { AtomicReadResult, KeyValues } from '../common/coordinator.ts';
-import { coordinatorKinds } from '../common/peer-kinds.ts';
 import type { BatchedRequest, BatchTarget } from '../common/request-batcher.ts';
 import { RequestBatcher } from '../common/request-batcher.ts';
 import type { DigestReadDeps, DigestReads } from './digest-reads.ts';
@@ -50,7 +50,7 @@ export class AtomicReads {
     this.#deps = deps;
     this.#reads = reads;
     this.#admit = admit;
-    this.#batcher = new RequestBatcher(deps, coordinatorKinds.compare);
+    this.#batcher = new RequestBatcher(deps, peerKinds.compare);
   }
 
   read(recordKeys: readonly RecordKey[], r: number): MaybePromise<AtomicReadResult> {

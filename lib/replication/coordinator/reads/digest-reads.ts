@@ -12,6 +12,7 @@ import type { ByteReader } from '../../../base/byte-reader.ts';
 import type { ByteWriter } from '../../../base/byte-writer.ts';
 import { emptyBytes } from '../../../base/bytes.ts';
 import { Deferred, isPromise, type MaybePromise } from '../../../base/maybe-promise.ts';
+import { peerKinds } from '../../../cluster/transport/peer-messages.ts';
 import { emptyRecord, mergeRecords, type Record } from '../../../model/causal/record.ts';
 import { decodeRecord } from '../../../model/causal/record-codec.ts';
 import { haveSameWinner, withoutFlushed } from '../../../model/causal/visibility.ts';
@@ -20,7 +21,6 @@ import { visibleOnceResolved } from '../../../storage/records/provisional-metada
 import type { RecordKey } from '../../../storage/records/record-key.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
 import type { ExpiryBarrier } from '../common/expiry-barrier.ts';
-import { coordinatorKinds } from '../common/peer-kinds.ts';
 import {
   type BatchedRequest,
   type BatchTarget,
@@ -70,7 +70,7 @@ export class DigestReads {
 
   constructor(deps: DigestReadDeps) {
     this.#deps = deps;
-    this.#batcher = new RequestBatcher(deps, coordinatorKinds.compare);
+    this.#batcher = new RequestBatcher(deps, peerKinds.compare);
     this.#readRepair = new DelayedReadRepair(deps);
     const { replica, expiries } = deps;
     this.#valueMapper = {

@@ -17,6 +17,7 @@ import {
   runWithCallbacks,
 } from '../../../base/maybe-promise.ts';
 import { sleepFor } from '../../../base/runtime/interfaces.ts';
+import { peerKinds } from '../../../cluster/transport/peer-messages.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import { decodeRecord, decodeVersionVector } from '../../../model/causal/record-codec.ts';
 import { withoutFlushed } from '../../../model/causal/visibility.ts';
@@ -27,7 +28,6 @@ import { largeCollectionSize } from '../../../storage/replica/collections/collec
 import type { DamageTracker } from '../common/damage-tracker.ts';
 import { timeoutForSize } from '../common/deadlines.ts';
 import type { SlotHashes } from '../common/deps.ts';
-import { coordinatorKinds } from '../common/peer-kinds.ts';
 import { tooFewReplicasError } from '../common/quorum-errors.ts';
 import { findDifferingElements } from './differing-elements.ts';
 import {
@@ -280,7 +280,7 @@ export class ElementReads {
     const cachedCount = replica.elements.collections.countOf(meta);
     const body = encodeElementsRequest({ lastSyncId, meta, resumeAfter, cachedCount, slotHash });
     return transport
-      .call(ring.idOf(member), coordinatorKinds.elements, body, timeoutForSize(this.#deps, 0))
+      .call(ring.idOf(member), peerKinds.elements, body, timeoutForSize(this.#deps, 0))
       .then((response) => decodeElementsPage(pooledCopy(response)));
   }
 

@@ -21,6 +21,7 @@ import {
 } from '../../../base/maybe-promise.ts';
 import type { AdmissionController } from '../../../base/runtime/admission-controller.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
+import { peerKinds } from '../../../cluster/transport/peer-messages.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
 import type { HintStore } from '../../../storage/replica/hint-store.ts';
@@ -30,7 +31,6 @@ import { timeoutForSize } from '../common/deadlines.ts';
 import type { OperationSettings, PeerCallDeps } from '../common/deps.ts';
 import { headerForRead, headerForWrite } from '../common/message-header.ts';
 import type { OperationCounts } from '../common/operation-counts.ts';
-import { coordinatorKinds } from '../common/peer-kinds.ts';
 import { tooFewReplicasError } from '../common/quorum-errors.ts';
 import { isStrict } from '../common/quorum-policy.ts';
 import {
@@ -238,12 +238,7 @@ export class QuorumRead implements TimeoutListener {
     const timeoutMs = timeoutForSize(this.#deps, this.#recordBytes);
     this.#outstanding.push(member);
     transport
-      .call(
-        ring.idOf(member),
-        coordinatorKinds.read,
-        encodeReadRequest(header, mode, version),
-        timeoutMs,
-      )
+      .call(ring.idOf(member), peerKinds.read, encodeReadRequest(header, mode, version), timeoutMs)
       .listen(
         (body) => {
           const response = decodeReadResponse(body);
@@ -416,7 +411,7 @@ export class QuorumRead implements TimeoutListener {
     }
     const body = encodeReplicate(headerForWrite(this.#deps, this.#recordKey), 0, record);
     transport
-      .call(ring.idOf(member), coordinatorKinds.replicate, body, settings().timeoutMs)
+      .call(ring.idOf(member), peerKinds.replicate, body, settings().timeoutMs)
       .listen(onRepaired, onRepaired);
   }
 }

@@ -6,13 +6,13 @@
 
 import { RedisError } from '../../../base/errors.ts';
 import { Deferred, runWithCallbacks } from '../../../base/maybe-promise.ts';
+import { peerKinds } from '../../../cluster/transport/peer-messages.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
 import { atDeadline, timeoutForSize } from '../common/deadlines.ts';
 import type { PeerCallDeps } from '../common/deps.ts';
 import { headerForWrite } from '../common/message-header.ts';
-import { coordinatorKinds } from '../common/peer-kinds.ts';
 import { isStrict } from '../common/quorum-policy.ts';
 import { encodeReplicate } from '../common/replicate-messages.ts';
 import type { TimeoutQueue } from '../common/timeout-queue.ts';
@@ -68,7 +68,7 @@ export function writeBack(
       const body = encodeReplicate(headerForWrite(deps, recordKey), 0, record);
       const timeoutMs = timeoutForSize(deps, body.length);
       transport
-        .call(ring.idOf(member), coordinatorKinds.replicate, body, timeoutMs)
+        .call(ring.idOf(member), peerKinds.replicate, body, timeoutMs)
         .listen(onStored, onDone);
     }
   };

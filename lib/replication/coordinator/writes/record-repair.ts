@@ -2,8 +2,10 @@
  * Single-record repairs for anti-entropy (replication/antientropy/exchange.ts): synchronizing a
  * record between two owners, and replacing a corrupt local record.
  */
+
 import type { MaybePromise } from '../../../base/maybe-promise.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
+import { peerKinds } from '../../../cluster/transport/peer-messages.ts';
 import type { Transport } from '../../../cluster/transport/transport.ts';
 import { emptyRecord, type Record } from '../../../model/causal/record.ts';
 import { compareDots, compareVersions } from '../../../model/causal/version-vector.ts';
@@ -11,7 +13,6 @@ import type { RecordKey } from '../../../storage/records/record-key.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
 import { headerForWrite } from '../common/message-header.ts';
 import type { OperationCounts } from '../common/operation-counts.ts';
-import { coordinatorKinds } from '../common/peer-kinds.ts';
 import {
   decodeReplicateResponse,
   encodeReplicate,
@@ -45,7 +46,7 @@ export async function syncRecordWithPeer(
     record,
   );
   await transport
-    .call(ring.idOf(member), coordinatorKinds.replicate, body, timeoutMs)
+    .call(ring.idOf(member), peerKinds.replicate, body, timeoutMs)
     .then((response): MaybePromise<unknown> => {
       const held = decodeReplicateResponse(response);
       return held && replica.mergeIfFits(recordKey, held);
