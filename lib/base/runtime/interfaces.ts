@@ -91,10 +91,24 @@ export interface ProcessStats {
   readonly eventLoopDelayP99Ms: number;
 }
 
+/** The state of a background task (worker.ts). */
+export interface WorkerStatus {
+  readonly name: string;
+  /** An idle worker has no timer, and runs when it is needed. */
+  readonly state: 'running' | 'scheduled' | 'idle';
+  readonly rounds: number;
+  /** The time since the latest round began, or null before the first. */
+  readonly lastRoundAgeMs: number | null;
+  /** Why the latest round left work undone, or an empty string. */
+  readonly lastError: string;
+}
+
 export interface System {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;
   readonly log: Log;
   readonly hashes: Hashes;
+  /** The workers of one node, which register themselves here. */
+  readonly workers?: Set<{ status(): WorkerStatus }>;
 }

@@ -12,7 +12,7 @@
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import type { Deferred, MaybePromise } from '../../base/maybe-promise.ts';
-import type { Timer } from '../../base/runtime/interfaces.ts';
+import { Worker } from '../../base/runtime/worker.ts';
 import type { MembershipChange } from '../../model/ring/layout-changes.ts';
 import type { Member } from '../gossip/member.ts';
 import { peerKinds } from '../transport/peer-messages.ts';
@@ -45,21 +45,21 @@ const candidateTtlMs = 5000;
 const forwardTimeoutMs = 1000;
 
 export class JoinAdmission {
+  readonly #worker: Worker;
   readonly #deps: JoinAdmissionDeps;
   readonly #candidates = new Map<PeerId, Candidate>();
-  #timer: Timer | undefined;
   #lastNewMs = 0;
   /** Earliest time for the next proposal after a failed one. */
   #notBeforeMs = 0;
   #lastReason = '';
-  #isProposing = false;
 
   constructor(deps: JoinAdmissionDeps) {
     this.#deps = deps;
+    this.#worker = new Worker(deps.system, 'join-admission', () => this.#admitPending());
   }
 
   start(): void {
-    const { system, topology } = this.#deps;
+    const { topology } = this.#deps;
     // Drop a candidate as soon as it becomes a member, so that it is not readmitted if it leaves
     // right away.
     topology.onChange(() => {
@@ -67,11 +67,11 @@ export class JoinAdmission {
         if (topology.isActive(id)) this.#candidates.delete(id);
       }
     });
-    this.#timer = system.timers.every(tickMs, () => this.#admitPending());
+    this.#worker.runEvery(tickMs);
   }
 
   stop(): void {
-    this.#timer?.cancel();
+    void this.#worker.stop();
   }
 
   /**
@@ -170,30 +170,28 @@ export class JoinAdmission {
     return topology.newest.members.find(isUp) ?? topology.selfId;
   }
 
-  #admitPending(): void {
+  #admitPending(): PromiseLike<void> | undefined {
     const { topology, system, changes } = this.#deps;
     const nowMs = this.#nowMs;
     for (const [id, { requestedAtMs }] of this.#candidates) {
       if (nowMs - requestedAtMs > candidateTtlMs) this.#candidates.delete(id);
     }
-    if (this.#isProposing || changes.isBusy || this.#proposer() !== topology.selfId) return;
+    if (changes.isBusy || this.#proposer() !== topology.selfId) return undefined;
     const candidates = this.#nextBatch();
     const firstMs = Math.min(...candidates.map(({ sinceMs }) => sinceMs));
     const isDue = nowMs - this.#lastNewMs >= quietMs || nowMs - firstMs >= maxBatchDelayMs;
-    if (candidates.length === 0 || !isDue || nowMs < this.#notBeforeMs) return;
-    this.#isProposing = true;
-    const finish = (reason: string): void => {
-      this.#isProposing = false;
-      this.#lastReason = reason;
-    };
-    this.#propose(candidates).listen(
-      () => finish(''),
+    if (candidates.length === 0 || !isDue || nowMs < this.#notBeforeMs) return undefined;
+    return this.#propose(candidates).then(
+      () => {
+        this.#lastReason = '';
+      },
       (error) => {
         const reason = error instanceof Error ? error.message : String(error);
         if (reason !== this.#lastReason) {
           system.log.notice('cannot admit the joining nodes yet', { reason });
         }
-        finish(reason);
+        this.#lastReason = reason;
+        this.#worker.reportFailure(reason);
         this.#notBeforeMs = this.#nowMs + retryMs;
       },
     );

@@ -5,7 +5,8 @@
  */
 
 import { emptyBytes } from '../../base/bytes.ts';
-import type { System, Timer } from '../../base/runtime/interfaces.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
+import { Worker } from '../../base/runtime/worker.ts';
 import type { SlotMapMember } from '../../model/ring/slot-map.ts';
 import { peerKinds } from '../transport/peer-messages.ts';
 import { isTransientError, type PeerId, type Transport } from '../transport/transport.ts';
@@ -61,6 +62,7 @@ export function abstainFromElection(transport: Transport): void {
 }
 
 export class MasterElection {
+  readonly #worker: Worker;
   readonly #deps: MasterElectionDeps;
   readonly #run: number;
   /** The peers that have answered since they were last down. Undefined for one that abstains. */
@@ -72,11 +74,11 @@ export class MasterElection {
   #sequence = 0;
   #announcedVote = '';
   #isCandidate = false;
-  #timer: Timer | undefined;
   #view: SentinelView = { epoch: 0, master: undefined, members: [] };
 
   constructor(deps: MasterElectionDeps) {
     this.#deps = deps;
+    this.#worker = new Worker(deps.system, 'sentinel-election', () => void this.#announce());
     this.#run = deps.system.random.u48();
     this.#ports.set(deps.selfId, deps.ports);
     deps.transport.handle(peerKinds.sentinelStatus, ({ from, body }) => {
@@ -97,7 +99,7 @@ export class MasterElection {
   /** Makes this node a candidate. Call it once the node accepts connections. */
   async start(): Promise<void> {
     this.#isCandidate = true;
-    this.#timer ??= this.#deps.system.timers.every(exchangePeriodMs, () => void this.#announce());
+    this.#worker.runEvery(exchangePeriodMs);
     await this.#announce();
   }
 
@@ -106,8 +108,7 @@ export class MasterElection {
     if (!this.#isCandidate) return;
     this.#isCandidate = false;
     await this.#announce();
-    this.#timer?.cancel();
-    this.#timer = undefined;
+    this.#worker.suspend();
   }
 
   /** Replaces the master even if it is available. Resolves to false if there is no successor. */
@@ -121,7 +122,7 @@ export class MasterElection {
 
   /** Reacts to a change in the members or their health. */
   update(): void {
-    if (this.#timer === undefined) return;
+    if (!this.#worker.isScheduled) return;
     this.#elect();
     if (JSON.stringify(this.#ownVote()) !== this.#announcedVote) void this.#announce();
   }

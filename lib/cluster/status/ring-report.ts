@@ -26,6 +26,17 @@ export interface NodeVitals {
   readonly isDiskFull: boolean;
   /** False if the node cannot take part in quorums, such as while it rebuilds its data. */
   readonly servesReplicas: boolean;
+  /** The node's background tasks, by name. Empty if it runs 0.3.0. */
+  readonly workers: readonly WorkerReport[];
+}
+
+/** The public form of `WorkerStatus` (base/runtime/interfaces.ts). */
+export interface WorkerReport {
+  readonly name: string;
+  readonly state: 'running' | 'scheduled' | 'idle';
+  readonly rounds: number;
+  readonly lastRoundAgeMs: number | null;
+  readonly lastError: string;
 }
 
 export interface NodeReport {

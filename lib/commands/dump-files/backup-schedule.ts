@@ -1,7 +1,8 @@
 /** Starts a backup whenever the last good one is `backup-interval` old, and reports the results. */
 
 import { RedisError } from '../../base/errors.ts';
-import { type System, type Timer, waitAtMost } from '../../base/runtime/interfaces.ts';
+import { type System, waitAtMost } from '../../base/runtime/interfaces.ts';
+import { Worker } from '../../base/runtime/worker.ts';
 import type { Settings } from '../settings/settings.ts';
 import type { BackupDirectory, BackupSource } from './backup-directory.ts';
 import { msToSeconds } from './saves.ts';
@@ -21,9 +22,7 @@ export interface BackupScheduleDeps {
 
 export class BackupSchedule {
   readonly #deps: BackupScheduleDeps;
-  #timer: Timer | undefined;
-  #running: Promise<void> | undefined;
-  #isStopped = false;
+  #worker: Worker | undefined;
   /** Monotonic times. The second is undefined unless the last attempt failed. */
   #awaitsReadinessUntilMs = 0;
   #failedAtMs: number | undefined;
@@ -43,7 +42,7 @@ export class BackupSchedule {
     const ageMs = Math.max(0, system.clock.wallMs() - this.lastAtMs);
     return [
       ['backup_interval_seconds', settings.number('backup-interval')],
-      ['backup_in_progress', this.#running === undefined ? 0 : 1],
+      ['backup_in_progress', this.#worker?.isRunning ? 1 : 0],
       ['backup_last_status', this.#failedAtMs === undefined ? 'ok' : 'err'],
       ['backup_last_success_time', msToSeconds(this.lastAtMs)],
       ['backup_age_seconds', directory.lastAtMs === undefined ? -1 : msToSeconds(ageMs)],
@@ -55,16 +54,14 @@ export class BackupSchedule {
   start(source: BackupSource): void {
     const { system, settings } = this.#deps;
     this.#awaitsReadinessUntilMs = system.clock.monotonicMs() + retryMs;
-    const check = (): void => {
-      if (this.#running !== undefined || !this.#isDue()) return;
-      this.#running = this.#run(source).finally(() => {
-        this.#running = undefined;
-      });
-    };
+    const worker = new Worker(system, 'backup', () =>
+      this.#isDue() ? this.#run(source) : undefined,
+    );
+    this.#worker = worker;
     const configure = (): void => {
-      this.#timer?.cancel();
+      worker.suspend();
       if (settings.number('backup-interval') === 0) this.#failedAtMs = undefined;
-      else if (!this.#isStopped) this.#timer = system.timers.every(checkPeriodMs, check);
+      else worker.runEvery(checkPeriodMs);
     };
     settings.onChange('backup-interval', configure);
     configure();
@@ -72,10 +69,8 @@ export class BackupSchedule {
 
   /** Abandons a backup in progress. */
   async stop(): Promise<void> {
-    this.#isStopped = true;
-    this.#timer?.cancel();
-    if (this.#running !== undefined)
-      await waitAtMost(this.#deps.system.timers, maxStopMs, this.#running);
+    if (this.#worker !== undefined)
+      await waitAtMost(this.#deps.system.timers, maxStopMs, this.#worker.stop());
   }
 
   #isDue(): boolean {
@@ -103,13 +98,14 @@ export class BackupSchedule {
     } catch (error) {
       this.#failedAtMs = system.clock.monotonicMs();
       this.#failures += 1;
+      this.#worker?.reportFailure(String(error));
       system.log.warning('a scheduled backup failed', { error: String(error) });
     }
   }
 
   async *#untilStopped(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
     for await (const chunk of chunks) {
-      if (this.#isStopped) throw new RedisError('ERR the server is shutting down');
+      if (this.#worker?.isStopped) throw new RedisError('ERR the server is shutting down');
       yield chunk;
     }
   }

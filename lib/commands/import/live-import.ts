@@ -12,7 +12,8 @@
 import { assert } from '../../base/assert.ts';
 import { RedisError } from '../../base/errors.ts';
 import { noop } from '../../base/maybe-promise.ts';
-import { sleepFor, type Timer } from '../../base/runtime/interfaces.ts';
+import { sleepFor } from '../../base/runtime/interfaces.ts';
+import { Worker } from '../../base/runtime/worker.ts';
 import type { ImportReport } from '../../cluster/status/ring-report.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
 import { soleWriterPolicy } from '../../replication/coordinator/common/quorum-policy.ts';
@@ -75,7 +76,7 @@ export class LiveImport implements ImportDeps {
   #reported = { progress: initialProgress, atMs: 0 };
   /** The answer to a request to end the import, which the importer sends and the others receive. */
   #refusal: ImportMessage['refusal'];
-  #timer: Timer | undefined;
+  #worker: Worker | undefined;
   #lastOperation: Promise<unknown> = Promise.resolve();
   #pendingOperations = 0;
   #isStopped = false;
@@ -104,15 +105,17 @@ export class LiveImport implements ImportDeps {
     this.#context = context;
     await removeTemporaryFiles(context.deps).catch(noop);
     await this.#serialize(() => this.#maintain()).catch(noop);
-    this.#timer = context.deps.system.timers.every(exchangePeriodMs, () => {
-      if (this.isActive && this.#pendingOperations === 0)
-        this.#serialize(() => this.#maintain()).catch(noop);
-    });
+    this.#worker = new Worker(context.deps.system, 'live-import', () =>
+      this.isActive && this.#pendingOperations === 0
+        ? this.#serialize(() => this.#maintain()).catch(noop)
+        : undefined,
+    );
+    this.#worker.runEvery(exchangePeriodMs);
   }
 
   async stop(): Promise<void> {
     this.#isStopped = true;
-    this.#timer?.cancel();
+    void this.#worker?.stop();
     const checkpoint = await this.#follower?.stop();
     if (checkpoint !== undefined && this.#isImporter) this.#store.update({ checkpoint });
     await this.#halted;

@@ -32,7 +32,7 @@
  * without it (storage/replica/sweeper.ts), and uses it only for trimming.
  */
 
-import type { Timer } from '../../base/runtime/interfaces.ts';
+import { Worker } from '../../base/runtime/worker.ts';
 import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import { isTransientError, type PeerId } from '../../cluster/transport/transport.ts';
 import { SlotSet, slotSetBytes } from '../../model/ring/slot-set.ts';
@@ -100,6 +100,7 @@ const maxConcurrentConfirms = 8;
 const maxWaitingBytes = 64 * 1024 * 1024;
 
 export class Reaper {
+  readonly #worker: Worker;
   readonly #deps: ReaperDeps;
   readonly #service: ReaperService;
   readonly #owners: ReaperClient;
@@ -117,33 +118,24 @@ export class Reaper {
   #version = -1;
   /** The nodes that could hold data when the confirmations were collected, as a list of ids. */
   #holders = '';
-  #timer: Timer | undefined;
-  #running: Promise<void> | undefined;
-  #stopped = false;
 
   constructor(deps: ReaperDeps, service: ReaperService, owners: ReaperClient) {
     this.#deps = deps;
+    this.#worker = new Worker(deps.system, 'reaper', () => this.#round());
     this.#service = service;
     this.#owners = owners;
     this.#folder = new CounterFolder(deps, owners);
   }
 
   start(): void {
-    this.#timer = this.#deps.system.timers.every(roundIntervalMs, () => {
-      if (this.#stopped || this.#running !== undefined) return;
-      this.#running = this.#round().finally(() => {
-        this.#running = undefined;
-      });
-    });
+    this.#worker.runEvery(roundIntervalMs);
   }
 
   /**
    * Resolves when the current round has ended. Outstanding peer calls fail when the links close.
    */
-  async stop(): Promise<void> {
-    this.#stopped = true;
-    this.#timer?.cancel();
-    await this.#running;
+  stop(): Promise<void> {
+    return this.#worker.stop();
   }
 
   async #round(): Promise<void> {
@@ -164,6 +156,7 @@ export class Reaper {
       await this.#folder.foldDue(() => this.#recentStraySlots());
     } catch (error) {
       if (!isTransientError(error)) throw error;
+      this.#worker.reportFailure(error.message);
       system.log.debug('tombstone purge postponed', { reason: error.message });
     }
   }
@@ -206,7 +199,7 @@ export class Reaper {
     if (this.#immediate.length >= maxConcurrentConfirms) await this.#purgeImmediate();
     let waitingBytes = 0;
     for (const { message } of this.#waiting) waitingBytes += message.length;
-    return !this.#stopped && waitingBytes < maxWaitingBytes;
+    return !this.#worker.isStopped && waitingBytes < maxWaitingBytes;
   }
 
   /** Reads the due records and asks their owners to confirm the dead ones. */
@@ -340,7 +333,7 @@ export class Reaper {
     entries: readonly PurgeEntry[],
     blockedSlots: SlotSet,
   ): Promise<boolean> {
-    if (this.#deps.ring.version !== this.#version || this.#stopped) return false;
+    if (this.#deps.ring.version !== this.#version || this.#worker.isStopped) return false;
     const purgeable = entries.filter(({ recordKey }) => !blockedSlots.has(recordKey.slot));
     const blocked = entries.filter(({ recordKey }) => blockedSlots.has(recordKey.slot));
     if (blocked.length > 0) this.#enqueue(batch, blocked);

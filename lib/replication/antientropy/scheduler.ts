@@ -4,7 +4,8 @@
  * layout, a record is lost or corrupt, or a courtesy hint (a hint that did not count toward W) was
  * dropped. Unfinished exchanges are retried shortly afterwards.
  */
-import type { Timer } from '../../base/runtime/interfaces.ts';
+
+import { Worker } from '../../base/runtime/worker.ts';
 import type { PeerId } from '../../cluster/transport/transport.ts';
 import type { AntiEntropyDeps } from './anti-entropy-deps.ts';
 import { AntiEntropyExchange, type ExchangeResult } from './exchange.ts';
@@ -47,33 +48,32 @@ const delaysMs: { readonly [End in ExchangeResult]: number } = {
 const jitterMs = 1000;
 
 export class AntiEntropyScheduler {
+  readonly #worker: Worker;
   readonly #deps: AntiEntropyDeps;
   readonly #options: AntiEntropySchedulerOptions;
   readonly #service: ExchangeService;
   readonly #partners = new Map<PeerId, Partner>();
-  #timer: Timer | undefined;
-  #running: Promise<void> | undefined;
   #divergenceEvents = 0;
   #version = 0;
 
   constructor(deps: AntiEntropyDeps, options: AntiEntropySchedulerOptions) {
     this.#deps = deps;
+    this.#worker = new Worker(deps.system, 'anti-entropy', () => this.#exchangeWithNext());
     this.#options = options;
     this.#service = new ExchangeService(deps);
   }
 
   start(): void {
     this.#service.start();
-    this.#timer = this.#deps.system.timers.every(tickMs, () => this.#tick());
+    this.#worker.runEvery(tickMs);
   }
 
   /**
    * Resolves when the current exchange has ended. Outstanding peer calls fail when the links close.
    */
-  async stop(): Promise<void> {
-    this.#timer?.cancel();
+  stop(): Promise<void> {
     for (const { exchange } of this.#partners.values()) exchange.stop();
-    await this.#running;
+    return this.#worker.stop();
   }
 
   onPeerUp(peer: PeerId): void {
@@ -91,18 +91,17 @@ export class AntiEntropyScheduler {
     return Math.round(Math.max(0, ...agesMs));
   }
 
-  #tick(): void {
+  #exchangeWithNext(): Promise<void> | undefined {
     this.#checkForChanges();
-    if (this.#running !== undefined || !this.#deps.trees.complete) return;
-    if (this.#service.partner !== undefined || this.#options.mayHaveStaleDisk()) return;
+    if (!this.#deps.trees.complete || this.#options.mayHaveStaleDisk()) return undefined;
+    if (this.#service.partner !== undefined) return undefined;
     const nowMs = this.#deps.system.clock.monotonicMs();
     const due = [...this.#partners].filter(
       ([peer, { dueAtMs }]) => dueAtMs <= nowMs && this.#deps.ring.isUp(peer),
     );
     const next = due.sort(([, a], [, b]) => a.dueAtMs - b.dueAtMs)[0];
-    if (next === undefined) return;
-    this.#running = this.#runExchange(...next).finally(() => {
-      this.#running = undefined;
+    if (next === undefined) return undefined;
+    return this.#runExchange(...next).finally(() => {
       this.#service.outboundPeer = undefined;
     });
   }
@@ -124,6 +123,7 @@ export class AntiEntropyScheduler {
       const counts = [...this.#partners.values()].map(({ repairedCount }) => repairedCount);
       damage.repairedCount = Math.min(count, ...counts);
     }
+    if (result === 'failed') this.#worker.reportFailure(`the exchange with ${peer} failed`);
     const nextAtMs = nowMs + delaysMs[result] + random.below(jitterMs);
     partner.dueAtMs = Math.min(partner.dueAtMs, nextAtMs);
   }

@@ -3,9 +3,11 @@
  * read might go unnoticed until the other replicas are lost too. Corrupt records are repaired from
  * the other owners.
  */
+
 import { StoreError } from '../../base/errors.ts';
 import type { BackgroundThrottle } from '../../base/runtime/admission-controller.ts';
-import type { System, Timer } from '../../base/runtime/interfaces.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
+import { Worker } from '../../base/runtime/worker.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { LeafReader } from './leaf-reader.ts';
@@ -23,9 +25,8 @@ export interface ScrubberDeps {
 const weekMs = 7 * 24 * 3_600_000;
 
 export class Scrubber {
+  readonly #worker: Worker;
   readonly #deps: ScrubberDeps;
-  #timer: Timer | undefined;
-  #running: Promise<void> | undefined;
   /**
    * The next slot to scrub. It is not persisted; each process starts at a random slot so that all
    * slots are eventually covered.
@@ -34,21 +35,18 @@ export class Scrubber {
 
   constructor(deps: ScrubberDeps) {
     this.#deps = deps;
+    this.#worker = new Worker(deps.system, 'scrubber', () =>
+      deps.trees.complete ? this.#step() : undefined,
+    );
     this.#nextSlot = deps.system.random.below(slotCount);
   }
 
   start(): void {
-    this.#timer = this.#deps.system.timers.every(weekMs / slotCount, () => {
-      if (this.#running !== undefined || !this.#deps.trees.complete) return;
-      this.#running = this.#step().finally(() => {
-        this.#running = undefined;
-      });
-    });
+    this.#worker.runEvery(weekMs / slotCount);
   }
 
-  async stop(): Promise<void> {
-    this.#timer?.cancel();
-    await this.#running;
+  stop(): Promise<void> {
+    return this.#worker.stop();
   }
 
   async #step(): Promise<void> {
@@ -60,6 +58,7 @@ export class Scrubber {
       for (const recordKey of await reader.checkSlot(slot)) await repair(recordKey);
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
+      this.#worker.reportFailure(error.message);
       system.log.verbose('failed to scrub a slot', { slot, reason: error.message });
     }
   }

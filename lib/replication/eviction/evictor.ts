@@ -7,6 +7,7 @@
 import { fromMapKeyPooled } from '../../base/bytes.ts';
 import { RedisError, StoreError } from '../../base/errors.ts';
 import { sleepFor } from '../../base/runtime/interfaces.ts';
+import { Worker } from '../../base/runtime/worker.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import {
   expiringKeysCounter,
@@ -44,6 +45,7 @@ export interface EvictorDeps extends KeySamplerDeps {
 }
 
 export class Evictor {
+  readonly #worker: Worker;
   /**
    * Deletes the key; with `onlyWithTtl`, only if it still has a TTL. Resolves with true if the key
    * was deleted. Otherwise this node's copy may be stale, so it is repaired from the other owners.
@@ -55,11 +57,13 @@ export class Evictor {
   readonly #unowned: UnownedBytes;
   #sampler: KeySampler | undefined;
   #selector: VictimSelector;
-  #running: Promise<void> | undefined;
-  #isStopped = false;
 
   constructor(deps: EvictorDeps) {
     this.#deps = deps;
+    // The first step runs later, because it calls back into the code that has woken the worker.
+    this.#worker = new Worker(deps.system, 'eviction', () =>
+      Promise.resolve().then(() => this.#run()),
+    );
     this.#unowned = new UnownedBytes(deps.ring, deps.replica);
     this.#selector = new VictimSelector(deps.system.random);
     deps.replica.onWrite((recordKey, _previous, row, addedBytes) => {
@@ -99,19 +103,15 @@ export class Evictor {
 
   /** Starts making room, unless that is in progress already. */
   wake(): void {
-    if (this.#running !== undefined || this.#isStopped) return;
-    if (!this.#deps.sweeper.deadElements.hasBacklog && !this.#mustEvict()) return;
-    // The first step runs later, because it calls back into the code that is calling now.
-    this.#running = Promise.resolve()
-      .then(() => this.#run())
-      .finally(() => {
-        this.#running = undefined;
-      });
+    if (!this.#worker.isRunning && this.#hasWork()) this.#worker.wake();
   }
 
-  async stop(): Promise<void> {
-    this.#isStopped = true;
-    await this.#running;
+  #hasWork(): boolean {
+    return this.#deps.sweeper.deadElements.hasBacklog || this.#mustEvict();
+  }
+
+  stop(): Promise<void> {
+    return this.#worker.stop();
   }
 
   #mustEvict(): boolean {
@@ -120,14 +120,15 @@ export class Evictor {
 
   #isOverLimit(): boolean {
     const { limitBytes } = this.#deps.settings();
-    return limitBytes > 0 && !this.#isStopped && this.usedBytes > limitBytes;
+    return limitBytes > 0 && !this.#worker.isStopped && this.usedBytes > limitBytes;
   }
 
   /** The elements of a dead collection count as data until the sweeper has dealt with their rows. */
   async #run(): Promise<void> {
     const { system, sweeper, onProgress } = this.#deps;
     for (;;) {
-      if (sweeper.deadElements.hasBacklog) await sweeper.releaseDeadElements(() => this.#isStopped);
+      if (sweeper.deadElements.hasBacklog)
+        await sweeper.releaseDeadElements(() => this.#worker.isStopped);
       onProgress();
       const bulkStep = this.#isOverLimit() ? sweeper.deadElements.hurryBulkCleanup() : undefined;
       if (bulkStep !== undefined) await bulkStep;

@@ -2,9 +2,10 @@
  * Enforces `maxmemory`, the limit on a node's data. It records which keys are used, wakes the evictor,
  * and decides whether a write may start, must wait for room or is refused.
  */
+
 import { ownedCopy } from '../../base/bytes.ts';
 import { Deferred, type MaybePromise } from '../../base/maybe-promise.ts';
-import type { Timer } from '../../base/runtime/interfaces.ts';
+import { Worker } from '../../base/runtime/worker.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
 import { slotOf } from '../../model/ring/slots.ts';
 import type { FlushTimestamps } from '../../storage/records/flush-timestamps.ts';
@@ -45,6 +46,7 @@ function idOf(db: number, hash32: number): number {
 }
 
 export class MemoryLimit {
+  readonly #worker: Worker;
   readonly evictor: Evictor;
   /** False while neither this node nor any other has a reason to look at requests. */
   isActive = false;
@@ -60,11 +62,11 @@ export class MemoryLimit {
   #usedBytes = 0;
   #inFlightBytes = 0;
   #room: Deferred<void> | undefined;
-  #timer: Timer | undefined;
   #isStopped = false;
 
   constructor(deps: MemoryLimitDeps) {
     this.#deps = deps;
+    this.#worker = new Worker(deps.system, 'memory-limit', () => this.#tick());
     this.#flushed = deps.replica.flushed;
     this.evictor = new Evictor({
       ...deps,
@@ -273,9 +275,9 @@ export class MemoryLimit {
   #setActive(isActive: boolean): void {
     if (isActive === this.isActive) return;
     this.isActive = isActive;
-    this.#timer?.cancel();
+    this.#worker.suspend();
     this.#wakeWriters();
-    if (isActive) this.#timer = this.#deps.system.timers.every(tickMs, () => this.#tick());
+    if (isActive) this.#worker.runEvery(tickMs);
   }
 
   #tick(): void {

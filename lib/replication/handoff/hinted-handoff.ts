@@ -14,7 +14,7 @@
 import { mapKey } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
-import type { Timer } from '../../base/runtime/interfaces.ts';
+import { Worker } from '../../base/runtime/worker.ts';
 import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import { PeerError } from '../../cluster/transport/transport.ts';
 import type { Layout } from '../../model/ring/layout.ts';
@@ -46,56 +46,67 @@ const searchMs = 5000;
 export class HintedHandoff {
   readonly #deps: HintedHandoffDeps;
   readonly #mayHaveStaleDisk: () => boolean;
-  readonly #running = new Map<number, Promise<unknown>>();
-  #timer: Timer | undefined;
-  #searching: Promise<void> | undefined;
+  /** Wakes the workers that deliver hints, of which there is one for each target. */
+  readonly #scheduler: Worker;
+  readonly #deliveries = new Map<number, Worker>();
+  readonly #strays: Worker;
   #searchedAtMs = Number.NEGATIVE_INFINITY;
   /** For each target, the layouts under which a search left no stray hints. */
   readonly #searched = new Map<string, readonly Layout[]>();
-  #stopped = false;
 
   /** `mayHaveStaleDisk` returns true if the hints may come from an outdated disk (node-rebuild.ts). */
   constructor(deps: HintedHandoffDeps, mayHaveStaleDisk: () => boolean) {
     this.#deps = deps;
     this.#mayHaveStaleDisk = mayHaveStaleDisk;
+    this.#scheduler = new Worker(deps.system, 'hinted-handoff', () => this.#wakeDeliveries());
+    this.#strays = new Worker(deps.system, 'stray-hints', () => this.#searchIfDue());
   }
 
   start(): void {
-    const { system, ring } = this.#deps;
-    this.#timer = system.timers.every(periodMs, () => this.#tick());
-    ring.onChange(() => {
+    this.#scheduler.runEvery(periodMs);
+    this.#strays.runEvery(periodMs);
+    this.#deps.ring.onChange(() => {
       this.#searchedAtMs = Number.NEGATIVE_INFINITY;
     });
   }
 
   async stop(): Promise<void> {
-    this.#stopped = true;
-    this.#timer?.cancel();
-    await Promise.all([...this.#running.values(), this.#searching]);
+    const workers = [this.#scheduler, this.#strays, ...this.#deliveries.values()];
+    await Promise.all(workers.map((worker) => worker.stop()));
   }
 
   /** Starts delivering hints to a member that is reachable again. */
   onPeerUp(member: number): void {
-    if (this.#stopped || this.#running.has(member) || this.#deps.hints.pending === 0) return;
-    const target = this.#deps.ring.idBytesOf(member);
-    const delivering = this.#forEachHint(target, (batch) => this.#deliver(member, batch)).finally(
-      () => this.#running.delete(member),
-    );
-    this.#running.set(member, delivering);
+    if (this.#scheduler.isStopped || this.#deps.hints.pending === 0) return;
+    const delivery = this.#deliveries.get(member) ?? this.#createDelivery(member);
+    if (!delivery.isRunning) delivery.wake();
   }
 
-  #tick(): void {
-    const { ring, hints, system } = this.#deps;
-    if (hints.pending === 0) return;
-    for (const member of ring.active) {
-      if (member !== ring.self && ring.status(member) === 'up') this.onPeerUp(member);
+  #createDelivery(member: number): Worker {
+    const { ring, system } = this.#deps;
+    const worker: Worker = new Worker(system, `hints-for-${ring.nameOf(member)}`, () =>
+      this.#forEachHint(worker, ring.idBytesOf(member), (batch) => this.#deliver(member, batch)),
+    );
+    this.#deliveries.set(member, worker);
+    return worker;
+  }
+
+  #wakeDeliveries(): void {
+    const { ring, hints } = this.#deps;
+    for (const [member, worker] of this.#deliveries) {
+      if (worker.isRunning || (hints.pending > 0 && ring.active.includes(member))) continue;
+      this.#deliveries.delete(member);
+      void worker.stop();
     }
-    const nowMs = system.clock.monotonicMs();
-    if (this.#searching !== undefined || nowMs - this.#searchedAtMs < searchMs) return;
+    if (hints.pending === 0) return;
+    for (const member of ring.others) if (ring.status(member) === 'up') this.onPeerUp(member);
+  }
+
+  #searchIfDue(): Promise<void> | undefined {
+    const nowMs = this.#deps.system.clock.monotonicMs();
+    if (this.#deps.hints.pending === 0 || nowMs - this.#searchedAtMs < searchMs) return undefined;
     this.#searchedAtMs = nowMs;
-    this.#searching = this.#search().finally(() => {
-      this.#searching = undefined;
-    });
+    return this.#search();
   }
 
   /**
@@ -110,7 +121,7 @@ export class HintedHandoff {
         const name = mapKey(target);
         const member = ring.numberOf(target.toString('hex')) ?? notAMember;
         if (ring.active.includes(member) && this.#searched.get(name) === layouts) continue;
-        const allDelivered = await this.#forEachHint(target, (batch) =>
+        const allDelivered = await this.#forEachHint(this.#strays, target, (batch) =>
           this.#redirectStray(member, target, batch),
         );
         if (allDelivered && ring.layouts === layouts) this.#searched.set(name, layouts);
@@ -126,24 +137,26 @@ export class HintedHandoff {
    * first error, leaving the rest for the next round.
    */
   async #forEachHint(
+    worker: Worker,
     target: Buffer,
     deliver: (batch: HintBatch) => Promise<boolean>,
   ): Promise<boolean> {
     const { hints, system, background } = this.#deps;
     let allDelivered = true;
     try {
-      if (this.#stopped) return false;
+      if (worker.isStopped) return false;
       await background.slice();
       for await (const batches of readHintBatches(hints, target)) {
-        if (this.#stopped || this.#mayHaveStaleDisk()) return false;
+        if (worker.isStopped || this.#mayHaveStaleDisk()) return false;
         const results = await Promise.all(batches.map(deliver));
         allDelivered &&= results.every((isDelivered) => isDelivered);
         await background.slice();
-        if (this.#stopped) return false;
+        if (worker.isStopped) return false;
       }
       return allDelivered;
     } catch (error) {
       if (!isTransient(error)) throw error;
+      worker.reportFailure(error.message);
       const fields = { target: target.toString('hex'), reason: error.message };
       system.log.verbose('hinted handoff postponed', fields);
     }

@@ -14,7 +14,8 @@
 import { StoreError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { forEachConcurrently } from '../../base/runtime/for-each-concurrently.ts';
-import type { System, Timer } from '../../base/runtime/interfaces.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
+import { Worker } from '../../base/runtime/worker.ts';
 import { isTransientError } from '../../cluster/transport/transport.ts';
 import { isSameSet } from '../../model/ring/preference-list.ts';
 import { slotCount } from '../../model/ring/slots.ts';
@@ -63,11 +64,9 @@ const allSourcesRounds = 15;
 const stalledMs = 30_000;
 
 export class PartitionBootstrap {
+  readonly #worker: Worker;
   readonly #deps: PartitionBootstrapDeps;
   readonly #options: PartitionBootstrapOptions;
-  #timer: Timer | undefined;
-  #running: Promise<void> | undefined;
-  #stopped = false;
   /** Number of consecutive rounds in which no partition was completed. */
   #idleRounds = 0;
   #progressAtMs = 0;
@@ -78,22 +77,20 @@ export class PartitionBootstrap {
 
   constructor(deps: PartitionBootstrapDeps, options: PartitionBootstrapOptions) {
     this.#deps = deps;
+    this.#worker = new Worker(deps.system, 'partition-bootstrap', () => this.#copyPending());
     this.#options = options;
   }
 
   start(): void {
-    const { system, ring } = this.#deps;
-    this.#timer = system.timers.every(periodMs, () => this.#tick());
-    ring.onChange(() => this.#tick());
+    this.#worker.runEvery(periodMs);
+    this.#deps.ring.onChange(() => this.#worker.wake());
   }
 
   /**
    * Resolves when the current round has ended. Outstanding peer calls fail when the links close.
    */
-  async stop(): Promise<void> {
-    this.#stopped = true;
-    this.#timer?.cancel();
-    await this.#running;
+  stop(): Promise<void> {
+    return this.#worker.stop();
   }
 
   /**
@@ -106,23 +103,18 @@ export class PartitionBootstrap {
     return Math.max(unsent.length, Math.min(1, pending.length));
   }
 
-  #tick(): void {
-    if (this.#stopped || this.#running !== undefined) return;
-    if (this.#options.pending().length === 0) {
-      this.#recordProgress();
-      return;
-    }
-    this.#running = this.#round().finally(() => {
-      this.#running = undefined;
-      this.#received.clear();
-    });
+  #copyPending(): Promise<void> | undefined {
+    if (this.#options.pending().length > 0)
+      return this.#round().finally(() => this.#received.clear());
+    this.#recordProgress();
+    return undefined;
   }
 
   /** Tries each pending partition once. */
   async #round(): Promise<void> {
     const ranges = this.#pendingRanges();
     let madeProgress = false;
-    for (let at = 0; at < ranges.length && !this.#stopped; at += rangesPerCheckpoint) {
+    for (let at = 0; at < ranges.length && !this.#worker.isStopped; at += rangesPerCheckpoint) {
       if (await this.#copyRanges(ranges.slice(at, at + rangesPerCheckpoint))) madeProgress = true;
     }
     if (madeProgress) this.#recordProgress();
@@ -136,9 +128,11 @@ export class PartitionBootstrap {
     const partitions: number[] = [];
     try {
       await forEachConcurrently(ranges, maxConcurrentRanges, async (range) => {
-        if (!this.#stopped && (await this.#copyRange(range))) partitions.push(...range.partitions);
+        if (!this.#worker.isStopped && (await this.#copyRange(range)))
+          partitions.push(...range.partitions);
       });
-      if (this.#stopped || partitions.length === 0 || ring.version !== version) return false;
+      if (this.#worker.isStopped || partitions.length === 0 || ring.version !== version)
+        return false;
       await store.sync();
       if (ring.version !== version) return false;
       await this.#options.markBootstrapped(partitions);
@@ -174,7 +168,7 @@ export class PartitionBootstrap {
   async #pull(source: number, slots: SlotInterval): Promise<boolean> {
     const { ring, system } = this.#deps;
     const { version } = ring;
-    const isCancelled = (): boolean => this.#stopped || ring.version !== version;
+    const isCancelled = (): boolean => this.#worker.isStopped || ring.version !== version;
     const slotsPerPartition = slotCount / ring.readLayout.partitions;
     const onProgress = (slot: number): void => {
       const end = Math.floor(slot / slotsPerPartition);
@@ -214,6 +208,7 @@ export class PartitionBootstrap {
   }
 
   #recordStall(): void {
+    this.#worker.reportFailure(this.#reason);
     this.#idleRounds += 1;
     const { clock, log } = this.#deps.system;
     if (clock.monotonicMs() - this.#progressAtMs < stalledMs) return;

@@ -13,7 +13,7 @@
 import { StoreError } from '../../base/errors.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import { forEachConcurrently } from '../../base/runtime/for-each-concurrently.ts';
-import type { Timer } from '../../base/runtime/interfaces.ts';
+import { Worker } from '../../base/runtime/worker.ts';
 import { isTransientError } from '../../cluster/transport/transport.ts';
 import { SlotSet } from '../../model/ring/slot-set.ts';
 import { slotCount } from '../../model/ring/slots.ts';
@@ -69,12 +69,10 @@ const maxRangeSlots = slotCount / 16;
 const pageLimits = { bytes: 256 * 1024, rows: 128 } as const;
 
 export class PartitionCleanup {
+  readonly #worker: Worker;
   readonly #deps: PartitionCleanupDeps;
   readonly #options: PartitionCleanupOptions;
   readonly #pages: RecordPages;
-  #timer: Timer | undefined;
-  #running: Promise<void> | undefined;
-  #stopped = false;
   #nextAtMs = 0;
   #pending = true;
   /**
@@ -95,6 +93,9 @@ export class PartitionCleanup {
 
   constructor(deps: PartitionCleanupDeps, options: PartitionCleanupOptions) {
     this.#deps = deps;
+    this.#worker = new Worker(deps.system, 'partition-cleanup', () =>
+      this.#isDue() ? this.#round() : undefined,
+    );
     this.#options = options;
     this.#pages = new RecordPages(deps.replica, deps.store);
     this.#layouts = deps.ring.layouts;
@@ -112,7 +113,7 @@ export class PartitionCleanup {
 
   start(): void {
     const { system, ring } = this.#deps;
-    this.#timer = system.timers.every(periodMs, () => this.#tick());
+    this.#worker.runEvery(periodMs);
     ring.onChange(() => {
       if (ring.layouts === this.#layouts) return;
       this.#layouts = ring.layouts;
@@ -120,28 +121,22 @@ export class PartitionCleanup {
       this.#changedAtMs = system.clock.monotonicMs();
       this.#pending = true;
       this.#nextAtMs = 0;
-      this.#tick();
+      this.#worker.wake();
     });
-    this.#tick();
+    this.#worker.wake();
   }
 
   /**
    * Resolves when the current round has ended. Outstanding peer calls fail when the links close.
    */
-  async stop(): Promise<void> {
-    this.#stopped = true;
-    this.#timer?.cancel();
-    await this.#running;
+  stop(): Promise<void> {
+    return this.#worker.stop();
   }
 
-  #tick(): void {
+  #isDue(): boolean {
     const nowMs = this.#deps.system.clock.monotonicMs();
     if (this.pending) this.#nextAtMs = Math.min(this.#nextAtMs, nowMs + retryMs);
-    if (this.#stopped || this.#running !== undefined || nowMs < this.#nextAtMs) return;
-    if (!this.#options.mayDrop()) return;
-    this.#running = this.#round().finally(() => {
-      this.#running = undefined;
-    });
+    return nowMs >= this.#nextAtMs && this.#options.mayDrop();
   }
 
   async #round(): Promise<void> {
@@ -164,7 +159,7 @@ export class PartitionCleanup {
       log.verbose('cleanup of unowned records postponed', { reason: error.message });
       remaining += 1;
     }
-    if (this.#stopped || changes !== this.#changes) return;
+    if (this.#worker.isStopped || changes !== this.#changes) return;
     if (this.pending || this.#found > 0) this.#foreignAtMs = clock.monotonicMs();
     this.#scannedWrites = fallbackWrites;
     this.#pending = remaining > 0 || !isDrained;
@@ -195,7 +190,7 @@ export class PartitionCleanup {
     let resumeAfter: Buffer | undefined;
     for (let slots = range; slots.from < slots.to; ) {
       await background.slice();
-      if (this.#stopped || !this.#options.mayDrop()) return remaining + 1;
+      if (this.#worker.isStopped || !this.#options.mayDrop()) return remaining + 1;
       const { records, corrupt, next } = await this.#pages.page(resumeAfter, slots, pageLimits);
       this.#found += records.length + corrupt.length;
       const ready = await this.#findReady(records);

@@ -5,8 +5,10 @@
 
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
-import { type System, sleepFor, type Timer } from '../../base/runtime/interfaces.ts';
+import { type System, sleepFor } from '../../base/runtime/interfaces.ts';
 import type { WaitTracker } from '../../base/runtime/wait-tracker.ts';
+import type { WorkerRound } from '../../base/runtime/worker.ts';
+import { Worker } from '../../base/runtime/worker.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import { SlotMapCache } from '../../cluster/leadership/slot-map-cache.ts';
 import type { MemberAddresses } from '../../cluster/membership/addresses.ts';
@@ -96,7 +98,7 @@ export class Coordination {
   readonly #time: RingTime;
   readonly #pubsubPeers: RingPubSubPeers;
   readonly #movement: DataMovement;
-  #timers: readonly Timer[] = [];
+  readonly #workers: Worker[] = [];
 
   static async create(deps: CoordinationDeps): Promise<Coordination> {
     let coordination: Coordination | undefined;
@@ -284,7 +286,7 @@ export class Coordination {
    * `IdentityError` if a member's release is too old.
    */
   async start(serve: PeerCommands, known: KnownScripts): Promise<void> {
-    const { lastMessages, leadership, system } = this.#components;
+    const { lastMessages, leadership } = this.#components;
     if (this.#deps.topology.isRebuilding) await this.#movement.resumeWipe();
     if (this.users !== undefined) await this.users.open();
     this.operations.start(serve);
@@ -296,11 +298,9 @@ export class Coordination {
     this.membership.start();
     this.#movement.start();
     this.antiEntropy.start();
-    this.#timers = [
-      system.timers.every(leavePeriodMs, () => this.#leaveWhenDone()),
-      system.timers.every(clocksPeriodMs, () => this.#time.synchronize()),
-      system.timers.every(databasesPeriodMs, () => void this.#reconcileDatabases()),
-    ];
+    this.#startWorker('leaving', leavePeriodMs, () => this.#leaveWhenDone());
+    this.#startWorker('ring-time', clocksPeriodMs, () => this.#time.synchronize());
+    this.#startWorker('database-count', databasesPeriodMs, () => this.#reconcileDatabases());
     logRingSizeWarnings(this.#components);
     await this.#waitForPeers();
     const refusal = startupRefusal(this.#components, this.#deps.connector);
@@ -312,6 +312,12 @@ export class Coordination {
     await this.#reconcileDatabases();
     await leadership.start();
     if (this.users !== undefined) await this.users.start();
+  }
+
+  #startWorker(name: string, periodMs: number, round: WorkerRound): void {
+    const worker = new Worker(this.#deps.system, name, round);
+    worker.runEvery(periodMs);
+    this.#workers.push(worker);
   }
 
   async #reconcileDatabases(): Promise<void> {
@@ -328,7 +334,7 @@ export class Coordination {
     await this.#drainDeliveries();
     await leadership.stop();
     this.operations.stop();
-    for (const timer of this.#timers) timer.cancel();
+    for (const worker of this.#workers) void worker.stop();
     if (this.#canLeave()) await this.membership.announceLeft();
     this.membership.stop();
     // Closing the transport fails requests to unresponsive peers immediately, so shutdown need not

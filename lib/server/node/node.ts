@@ -9,6 +9,7 @@ import { Deferred, noop, runWithCallbacks } from '../../base/maybe-promise.ts';
 import { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import { WaitTracker } from '../../base/runtime/wait-tracker.ts';
+import type { Worker } from '../../base/runtime/worker.ts';
 import { loadCommonCapabilities, mayHaveChunks } from '../../cluster/leadership/capabilities.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { MemberAddresses } from '../../cluster/membership/addresses.ts';
@@ -360,12 +361,12 @@ function assignClientIdRange(clients: Clients, topology: Topology): void {
 
 /**
  * Replaces the system clock with ring time for all components except the transport, which never
- * reads the wall clock.
+ * reads the wall clock. Also gives the node its own list of workers.
  */
 function withRingTime(deps: NodeDeps): NodeDeps & Pick<NodeComponents, 'ringClock' | 'longWaits'> {
   const ringClock = new RingClock(deps.system.clock);
   if (deps.freezesExpiry === true) ringClock.expiryFrozenAtMs = 0;
-  const system = { ...deps.system, clock: ringClock };
+  const system = { ...deps.system, clock: ringClock, workers: new Set<Worker>() };
   return { ...deps, ringClock, system, longWaits: new WaitTracker(ringClock) };
 }
 

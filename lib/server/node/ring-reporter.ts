@@ -137,6 +137,9 @@ export class RingReporter {
       hasLayoutConflict: membership.exchange.hasConflict,
       isDiskFull: store.space.isFull,
       servesReplicas: servingGuard.current?.scope !== 'everything' && store.state !== 'fenced',
+      workers: [...(this.#deps.system.workers ?? [])]
+        .map((worker) => worker.status())
+        .sort((a, b) => a.name.localeCompare(b.name, 'en')),
     };
   }
 }

@@ -1,7 +1,9 @@
 /** Drives the conversion of small collections to inline rows (storage/engine/inline). */
+
 import { StoreError } from '../../base/errors.ts';
 import type { BackgroundThrottle } from '../../base/runtime/admission-controller.ts';
-import type { System, Timer } from '../../base/runtime/interfaces.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
+import { Worker } from '../../base/runtime/worker.ts';
 import type { Storage } from '../../storage/engine/storage.ts';
 import type { Store } from '../../storage/engine/store.ts';
 
@@ -15,28 +17,20 @@ interface RowConverterDeps {
 }
 
 export class RowConverter {
+  readonly #worker: Worker;
   readonly #deps: RowConverterDeps;
-  #timer: Timer | undefined;
-  #running: Promise<void> | undefined;
 
   constructor(deps: RowConverterDeps) {
     this.#deps = deps;
+    this.#worker = new Worker(deps.system, 'inline-conversion', () => this.#convert());
   }
 
   start(): void {
-    const { storage, system } = this.#deps;
-    if (storage.convertRows === undefined) return;
-    this.#timer = system.timers.every(pollMs, () => {
-      this.#running ??= this.#convert().finally(() => {
-        this.#running = undefined;
-      });
-    });
+    if (this.#deps.storage.convertRows !== undefined) this.#worker.runEvery(pollMs);
   }
 
-  async stop(): Promise<void> {
-    this.#timer?.cancel();
-    this.#timer = undefined;
-    await this.#running;
+  stop(): Promise<void> {
+    return this.#worker.stop();
   }
 
   async #convert(): Promise<void> {
@@ -45,6 +39,7 @@ export class RowConverter {
       while (this.#mayConvert() && (await storage.convertRows?.())) await background.slice();
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
+      this.#worker.reportFailure(error.message);
       system.log.verbose('the conversion of rows was interrupted', { message: error.message });
     }
   }
@@ -52,7 +47,7 @@ export class RowConverter {
   /** A running integrity scan would keep the replaced rows on the disk. */
   #mayConvert(): boolean {
     const { space, state } = this.#deps.store;
-    if (this.#timer === undefined || state === 'checking' || state === 'fenced') return false;
+    if (this.#worker.isStopped || state === 'checking' || state === 'fenced') return false;
     return !space.isNearlyFull;
   }
 }

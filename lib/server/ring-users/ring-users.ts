@@ -5,7 +5,8 @@
 
 import { RedisError } from '../../base/errors.ts';
 import { noop } from '../../base/maybe-promise.ts';
-import { sleepFor, type Timer } from '../../base/runtime/interfaces.ts';
+import { sleepFor } from '../../base/runtime/interfaces.ts';
+import { Worker } from '../../base/runtime/worker.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
@@ -28,12 +29,12 @@ export interface RingUsersDeps extends UserReplicaDeps, UserRowDeps {
 type Results = ReadonlyMap<number, ExchangeResult>;
 
 export class RingUsers implements UserUpdater {
+  readonly #worker: Worker;
   readonly #deps: RingUsersDeps;
   readonly #ring: RingView;
   readonly #row: UserRow;
   readonly #replica: UserReplica;
   #lastUpdate: Promise<void> = Promise.resolve();
-  #repairTimer: Timer | undefined;
 
   /** Returns undefined if `acl-ring-wide` is off, which peers are told when they ask. */
   static create(deps: RingUsersDeps, ring: RingView): RingUsers | undefined {
@@ -44,6 +45,7 @@ export class RingUsers implements UserUpdater {
 
   private constructor(deps: RingUsersDeps, ring: RingView) {
     this.#deps = deps;
+    this.#worker = new Worker(deps.system, 'user-repair', () => this.#exchangeWithAll('compare'));
     this.#ring = ring;
     this.#row = new UserRow(deps);
     this.#replica = new UserReplica(deps, this.#row);
@@ -80,7 +82,7 @@ export class RingUsers implements UserUpdater {
       await sleepFor(timers, startupRetryMs);
     }
     await this.#replica.save();
-    this.#repairTimer = timers.every(repairPeriodMs, () => void this.#exchangeWithAll('compare'));
+    this.#worker.runEvery(repairPeriodMs);
   }
 
   peerUp(member: number): void {
@@ -88,7 +90,7 @@ export class RingUsers implements UserUpdater {
   }
 
   stop(): void {
-    this.#repairTimer?.cancel();
+    void this.#worker.stop();
   }
 
   update(caller: Session, plan: () => readonly UserUpdate[]): Promise<void> {

@@ -8,9 +8,11 @@
  * - a quarter of the data was overwritten, and overwrites have stopped;
  * - the disk is full and there is anything to reclaim.
  */
+
 import { StoreError } from '../../base/errors.ts';
 import type { BackgroundThrottle } from '../../base/runtime/admission-controller.ts';
 import { type System, sleepFor } from '../../base/runtime/interfaces.ts';
+import { Worker } from '../../base/runtime/worker.ts';
 import { slotRange } from './keys.ts';
 import type { KeyRange, Storage } from './storage.ts';
 
@@ -39,6 +41,7 @@ export interface CompactorOptions {
 type Compactable = Pick<Storage, 'compact' | 'checkpoint' | 'sizeBytes'>;
 
 export class Compactor {
+  readonly #worker: Worker;
   readonly #storage: Compactable;
   readonly #system: System;
   readonly #options: CompactorOptions;
@@ -49,17 +52,16 @@ export class Compactor {
   /** Both counters at the start of the current period of `idleMs`. */
   #period = { startMs: 0, garbageBytes: 0, shrunkBytes: 0 };
   #retryAtMs = 0;
-  #running: Promise<void> | undefined;
-  #stopped = false;
 
   constructor(storage: Compactable, system: System, options: CompactorOptions) {
     this.#storage = storage;
     this.#system = system;
     this.#options = options;
+    this.#worker = new Worker(system, 'compaction', () => this.#compactGarbage());
   }
 
   get isRunning(): boolean {
-    return this.#running !== undefined;
+    return this.#worker.isRunning;
   }
 
   /** Records how many bytes a batch deleted or replaced, and how many it wrote. */
@@ -70,25 +72,24 @@ export class Compactor {
 
   /** Starts a pass if one is due. Call it about once a second. */
   poll(): void {
-    const { clock, log } = this.#system;
-    if (this.isRunning || this.#stopped || !this.#isDue(clock.monotonicMs())) return;
-    const garbageBytes = this.#garbageBytes;
-    this.#running = this.#compact()
-      .catch((error: unknown) => {
-        if (!(error instanceof StoreError)) throw error;
-        log.verbose('compaction ended early', { message: error.message });
-        this.#retryAtMs = clock.monotonicMs() + idleMs;
-        // Damage is permanent, so only other failures are retried.
-        if (error.code !== 'corrupt' && error.code !== 'io') this.count(garbageBytes, 0);
-      })
-      .finally(() => {
-        this.#running = undefined;
-      });
+    if (!this.isRunning && this.#isDue(this.#system.clock.monotonicMs())) this.#worker.wake();
   }
 
-  async stop(): Promise<void> {
-    this.#stopped = true;
-    await this.#running;
+  #compactGarbage(): Promise<void> {
+    const { clock, log } = this.#system;
+    const garbageBytes = this.#garbageBytes;
+    return this.#compact().catch((error: unknown) => {
+      if (!(error instanceof StoreError)) throw error;
+      this.#worker.reportFailure(error.message);
+      log.verbose('compaction ended early', { message: error.message });
+      this.#retryAtMs = clock.monotonicMs() + idleMs;
+      // Damage is permanent, so only other failures are retried.
+      if (error.code !== 'corrupt' && error.code !== 'io') this.count(garbageBytes, 0);
+    });
+  }
+
+  stop(): Promise<void> {
+    return this.#worker.stop();
   }
 
   #isDue(nowMs: number): boolean {
@@ -132,8 +133,9 @@ export class Compactor {
   async #waitForSlice(): Promise<boolean> {
     const options = this.#options;
     if (!options.isDiskFull()) await options.background.slice();
-    while (options.isScanning() && !this.#stopped) await sleepFor(this.#system.timers, scanPollMs);
-    return !this.#stopped;
+    while (options.isScanning() && !this.#worker.isStopped)
+      await sleepFor(this.#system.timers, scanPollMs);
+    return !this.#worker.isStopped;
   }
 }
 

@@ -11,8 +11,10 @@
  * Callers do the refusing, before they execute a write. Between two measurements, free space is
  * estimated from the bytes accepted for writing.
  */
+
 import { StoreError } from '../../base/errors.ts';
-import type { System, Timer } from '../../base/runtime/interfaces.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
+import { Worker } from '../../base/runtime/worker.ts';
 
 const mb = 1024 * 1024;
 const measureEveryMs = 1000;
@@ -45,9 +47,9 @@ export interface DiskSpaceOptions {
 }
 
 export class DiskSpace {
+  readonly #worker: Worker;
   readonly #system: System;
   readonly #options: DiskSpaceOptions;
-  #timer: Timer | undefined;
   #measuring: Promise<void> | undefined;
   #checkpointing: Promise<void> | undefined;
   #measuredBytes = Number.POSITIVE_INFINITY;
@@ -61,6 +63,7 @@ export class DiskSpace {
   constructor(system: System, options: DiskSpaceOptions) {
     this.#system = system;
     this.#options = options;
+    this.#worker = new Worker(system, 'disk-space', () => this.#measureIfQuiet());
   }
 
   /** The space that will be free once all queued writes are on the disk. */
@@ -96,14 +99,16 @@ export class DiskSpace {
 
   async start(): Promise<void> {
     await this.measure();
-    this.#timer = this.#system.timers.every(measureEveryMs, () => {
-      // A checkpoint uses temporary space, and measures when it is done.
-      if (this.#checkpointing === undefined) void this.measure();
-    });
+    this.#worker.runEvery(measureEveryMs);
+  }
+
+  /** A checkpoint uses temporary space, and measures when it is done. */
+  #measureIfQuiet(): Promise<void> | undefined {
+    return this.#checkpointing === undefined ? this.measure() : undefined;
   }
 
   async stop(): Promise<void> {
-    this.#timer?.cancel();
+    this.#worker.suspend();
     await this.#checkpointing;
     await this.#measuring;
   }

@@ -3,9 +3,12 @@
  * processed one at a time as throttled background work. If the queue falls behind, throttling stops
  * so that the disk does not fill up.
  */
+
 import { StoreError } from '../../base/errors.ts';
 import { Deferred } from '../../base/maybe-promise.ts';
 import type { BackgroundThrottle } from '../../base/runtime/admission-controller.ts';
+import type { WorkerSystem } from '../../base/runtime/worker.ts';
+import { Worker } from '../../base/runtime/worker.ts';
 import { copyRecordKey, type RecordKey } from '../records/record-key.ts';
 
 /** Throttling stops when more keys than this are queued. */
@@ -18,20 +21,20 @@ export type RemoveDeadRows = (
 ) => Promise<void>;
 
 export class BulkCleanupQueue {
+  readonly #worker: Worker;
   readonly #background: BackgroundThrottle;
   readonly #remove: RemoveDeadRows;
   /** Queued keys, by ID. */
   readonly #waiting = new Map<string, RecordKey>();
   /** The id of the key whose rows are being removed. */
   #current: string | undefined;
-  #running: Promise<void> | undefined;
-  #isStopped = false;
   /** Resolves after the next step. */
   #awaited: Deferred<void> | undefined;
 
-  constructor(background: BackgroundThrottle, remove: RemoveDeadRows) {
+  constructor(system: WorkerSystem, background: BackgroundThrottle, remove: RemoveDeadRows) {
     this.#background = background;
     this.#remove = remove;
+    this.#worker = new Worker(system, 'bulk-cleanup', () => this.#removeAll());
   }
 
   has({ id }: RecordKey): boolean {
@@ -39,7 +42,7 @@ export class BulkCleanupQueue {
   }
 
   get isBusy(): boolean {
-    return this.#running !== undefined;
+    return this.#current !== undefined;
   }
 
   /** Resolves after the next step, and lets the one after it run without throttling. */
@@ -53,18 +56,17 @@ export class BulkCleanupQueue {
    * elements.
    */
   add(meta: RecordKey): void {
-    if (this.#isStopped) return;
+    if (this.#worker.isStopped) return;
     this.#waiting.set(meta.id, copyRecordKey(meta));
-    this.#running ??= this.#removeAll();
+    this.#worker.wake();
   }
 
   /**
    * Stops and waits for the current step. The scan after the next startup finds any remaining rows.
    */
-  async stop(): Promise<void> {
-    this.#isStopped = true;
+  stop(): Promise<void> {
     this.#waiting.clear();
-    await this.#running;
+    return this.#worker.stop();
   }
 
   async #removeAll(): Promise<void> {
@@ -79,7 +81,6 @@ export class BulkCleanupQueue {
       }
     }
     this.#current = undefined;
-    this.#running = undefined;
     this.#endStep();
   }
 
@@ -94,6 +95,6 @@ export class BulkCleanupQueue {
   async #shouldContinue(id: string): Promise<boolean> {
     const isBehind = this.#waiting.size > maxThrottledBacklog || this.#waiting.has(id);
     if (!this.#endStep() && !isBehind) await this.#background.slice();
-    return !this.#isStopped;
+    return !this.#worker.isStopped;
   }
 }

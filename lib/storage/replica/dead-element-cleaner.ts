@@ -107,10 +107,14 @@ export class DeadElementCleaner {
     this.#replica = replica;
     this.#store = store;
     this.#system = system;
-    this.#bulkCleanups = new BulkCleanupQueue(replica.background, async (meta, shouldContinue) => {
-      if ((await this.#removeWhile(meta, shouldContinue)) === 'others')
-        this.#withSurvivors.push(meta);
-    });
+    this.#bulkCleanups = new BulkCleanupQueue(
+      system,
+      replica.background,
+      async (meta, shouldContinue) => {
+        if ((await this.#removeWhile(meta, shouldContinue)) === 'others')
+          this.#withSurvivors.push(meta);
+      },
+    );
     replica.onWrite((recordKey, previous, row) => {
       if (!recordKey.isElement && row !== undefined) this.#onKeyWritten(recordKey, previous, row);
       if (recordKey.isElement && this.#undisturbedScans.size > 0)

@@ -5,11 +5,13 @@
  * Removing a field's row also removes its entry. Any entry that remains is examined again: its
  * coordinator may have failed, or it may belong to a chunk, whose row outlives its fields.
  */
+
 import { StoreError } from '../../base/errors.ts';
 import { noop } from '../../base/maybe-promise.ts';
 import { expiryTimeMs } from '../../base/runtime/expiry-time.ts';
 import { forEachConcurrently } from '../../base/runtime/for-each-concurrently.ts';
-import type { System, Timer } from '../../base/runtime/interfaces.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
+import { Worker } from '../../base/runtime/worker.ts';
 import { fieldExpiryOf } from '../../model/collections/hash-fields.ts';
 import { collectionKeyOf, elementKinds } from '../engine/element-keys.ts';
 import { cleanupIndexRange, cleanupIndexTime, parseCleanupIndexKey } from '../engine/keys.ts';
@@ -38,6 +40,7 @@ interface DueKey {
 }
 
 export class FieldSweeper {
+  readonly #worker: Worker;
   /** Removes some expired fields if this node coordinates the key. Returns true if more remain. */
   removeExpired: (meta: RecordKey) => Promise<boolean> = async () => false;
   /** The number of fields that this node has removed since startup or CONFIG RESETSTAT. */
@@ -50,18 +53,17 @@ export class FieldSweeper {
   /** The time of the earliest visited entry that may still exist. */
   #leftMs = never;
   #rescanAtMs = 0;
-  #timer: Timer | undefined;
-  #running: Promise<void> | undefined;
-  #isStarted = false;
 
   constructor(replica: Replica, store: Store, system: System) {
     this.#replica = replica;
     this.#store = store;
     this.#system = system;
+    this.#worker = new Worker(system, 'field-expiry', () =>
+      this.#run().finally(() => this.#sleep()),
+    );
   }
 
   start(): void {
-    this.#isStarted = true;
     this.#replica.onFieldExpiry((atMs) => {
       if (atMs >= this.#nextMs) return;
       this.#nextMs = atMs;
@@ -70,24 +72,15 @@ export class FieldSweeper {
     this.#sleep();
   }
 
-  async stop(): Promise<void> {
-    this.#isStarted = false;
-    this.#timer?.cancel();
-    await this.#running;
+  stop(): Promise<void> {
+    return this.#worker.stop();
   }
 
   #sleep(): void {
-    if (!this.#isStarted || this.#running !== undefined) return;
-    this.#timer?.cancel();
+    this.#worker.suspend();
     if (this.#nextMs === never && this.#leftMs === never) return;
     const untilNextMs = this.#nextMs - expiryTimeMs(this.#system.clock);
-    const delayMs = Math.min(Math.max(untilNextMs, minIntervalMs), maxIntervalMs);
-    this.#timer = this.#system.timers.after(delayMs, () => {
-      this.#running = this.#run().finally(() => {
-        this.#running = undefined;
-        this.#sleep();
-      });
-    });
+    this.#worker.runAfter(Math.min(Math.max(untilNextMs, minIntervalMs), maxIntervalMs));
   }
 
   async #run(): Promise<void> {
@@ -135,11 +128,11 @@ export class FieldSweeper {
   async #visit(indexKeys: readonly Buffer[], firstVisitMs: number): Promise<boolean> {
     this.#leave(cleanupIndexTime(indexKeys[0] as Buffer));
     await forEachConcurrently(groupByHash(indexKeys), concurrentKeys, async (due) => {
-      while (this.#isStarted && (await this.removeExpired(due.meta)));
+      while (!this.#worker.isStopped && (await this.removeExpired(due.meta)));
       const isLeftOver = cleanupIndexTime(due.entries[0] as Buffer) < firstVisitMs;
-      if (this.#isStarted && (due.isShared || isLeftOver)) await this.#dropEntries(due);
+      if (!this.#worker.isStopped && (due.isShared || isLeftOver)) await this.#dropEntries(due);
     });
-    return this.#isStarted;
+    return !this.#worker.isStopped;
   }
 
   /** Deletes the entries, unless this node's copy of the hash still has expired fields. */

@@ -10,7 +10,8 @@
 import { StoreError } from '../../base/errors.ts';
 import { noop } from '../../base/maybe-promise.ts';
 import { expiryTimeMs } from '../../base/runtime/expiry-time.ts';
-import type { System, Timer } from '../../base/runtime/interfaces.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
+import { Worker } from '../../base/runtime/worker.ts';
 import { type CleanupIndexKind, cleanupIndexRange, parseCleanupIndexKey } from '../engine/keys.ts';
 import { encodeNodeMetadata } from '../engine/node-metadata.ts';
 import type { Store } from '../engine/store.ts';
@@ -53,11 +54,10 @@ export class Sweeper {
   readonly deadElements: DeadElementCleaner;
   readonly fields: FieldSweeper;
   #reclaimed: FlushTimestamps;
-  #timer: Timer | undefined;
-  #expiring: Promise<void> | undefined;
-  #cleaning: Promise<void> | undefined;
-  #reclaiming: Promise<void> | undefined;
-  #stopped = false;
+  /** Expiry runs on its own, because clients wait for its notifications while a cleanup can take minutes. */
+  readonly #expiry: Worker;
+  readonly #cleanup: Worker;
+  readonly #reclamation: Worker;
   #purgedAtMs = Number.NEGATIVE_INFINITY;
   #revivedAtMs = Number.NEGATIVE_INFINITY;
   /** Called on every owner for each key that expires. */
@@ -88,48 +88,38 @@ export class Sweeper {
       deleted: new CleanupIndexReader(store, 'deleted', rescanMs),
     };
     this.#reclaimed = FlushTimestamps.none(options.databases);
+    this.#expiry = this.#createWorker('key-expiry', () => this.#expire());
+    this.#cleanup = this.#createWorker('dead-record-cleanup', () => this.#clean());
+    this.#reclamation = this.#createWorker('flush-reclamation', () =>
+      replica.flushed.isAheadOf(this.#reclaimed) ? this.#reclaim() : undefined,
+    );
   }
 
   /** Starts sweeping. `reclaimed` holds the flushes whose records have already been deleted. */
   start(reclaimed: FlushTimestamps): void {
     this.#reclaimed = reclaimed;
     this.fields.start();
-    // Run expiry independently: clients wait for its notifications, while cleaning up a flush or a
-    // large list can take minutes.
-    this.#timer = this.#system.timers.every(periodMs, () => {
-      this.#expiring ??= this.#ignoreStoreErrors(() => this.#expire()).finally(() => {
-        this.#expiring = undefined;
-      });
-      this.#cleaning ??= this.#ignoreStoreErrors(() => this.#clean()).finally(() => {
-        this.#cleaning = undefined;
-      });
-      if (!this.#replica.flushed.isAheadOf(this.#reclaimed)) return;
-      this.#reclaiming ??= this.#ignoreStoreErrors(() => this.#reclaim()).finally(() => {
-        this.#reclaiming = undefined;
-      });
-    });
+    for (const worker of [this.#expiry, this.#cleanup, this.#reclamation])
+      worker.runEvery(periodMs);
   }
 
   async stop(): Promise<void> {
-    this.#stopped = true;
-    this.#timer?.cancel();
-    await Promise.all([
-      this.#expiring,
-      this.#cleaning,
-      this.#reclaiming,
-      this.deadElements.stop(),
-      this.fields.stop(),
-    ]);
+    const parts = [this.#expiry, this.#cleanup, this.#reclamation, this.deadElements, this.fields];
+    await Promise.all(parts.map((part) => part.stop()));
   }
 
-  /** Runs `work` and only logs storage errors. Its index entries remain, so it is retried later. */
-  async #ignoreStoreErrors(work: () => Promise<void>): Promise<void> {
-    try {
-      await work();
-    } catch (error) {
-      if (!(error instanceof StoreError)) throw error;
-      this.#system.log.debug('sweep postponed', { reason: error.message });
-    }
+  #createWorker(name: string, round: () => Promise<void> | undefined): Worker {
+    const worker: Worker = new Worker(this.#system, name, () =>
+      round()?.catch((error: unknown) => this.#postpone(worker, error)),
+    );
+    return worker;
+  }
+
+  /** Only logs a storage error. The index entries remain, so the work is retried later. */
+  #postpone(worker: Worker, error: unknown): void {
+    if (!(error instanceof StoreError)) throw error;
+    worker.reportFailure(error.message);
+    this.#system.log.debug('sweep postponed', { reason: error.message });
   }
 
   async #expire(): Promise<void> {
@@ -143,16 +133,18 @@ export class Sweeper {
    * Stops counting the elements of the collections that are dead by now as data. Large ones are only
    * queued for bulk cleanup.
    */
-  releaseDeadElements(isStopped: () => boolean): Promise<void> {
-    return this.#ignoreStoreErrors(async () => {
+  async releaseDeadElements(isStopped: () => boolean): Promise<void> {
+    try {
       await this.#removeDeadElements();
       await this.deadElements.discountExpired(isStopped);
-    });
+    } catch (error) {
+      this.#postpone(this.#cleanup, error);
+    }
   }
 
   #removeDeadElements(): Promise<void> {
     return this.deadElements.removeAll(
-      () => this.#stopped,
+      () => this.#cleanup.isStopped,
       (meta) => this.onInconsistent(meta),
     );
   }
@@ -161,7 +153,7 @@ export class Sweeper {
     await this.#removeDeadElements();
     await this.#purgeDead();
     await this.#revive();
-    const needsRebuild = this.#reclaiming === undefined && this.#replica.rows.filterNeedsRebuild;
+    const needsRebuild = !this.#reclamation.isRunning && this.#replica.rows.filterNeedsRebuild;
     // Do not scan during a compaction, because the snapshot would pin the replaced tables on disk.
     if (needsRebuild && this.#store.state === 'ok' && !this.#store.isCompacting)
       this.#store.recount();
@@ -175,7 +167,7 @@ export class Sweeper {
       this.#replica,
       this.#store,
       isSingleNode,
-      () => this.#stopped,
+      () => this.#cleanup.isStopped,
     );
     if (!isDone) return;
     this.#reclaimed = flushed;
@@ -233,7 +225,7 @@ export class Sweeper {
    */
   async #processPage(indexKind: CleanupIndexKind, keys: readonly Buffer[]): Promise<boolean> {
     for (let at = 0; at < keys.length; at += stepRecords) {
-      if (this.#stopped || this.#store.state === 'fenced') return false;
+      if (this.#cleanup.isStopped || this.#store.state === 'fenced') return false;
       await this.#processBatch(indexKind, keys.slice(at, at + stepRecords));
     }
     return true;

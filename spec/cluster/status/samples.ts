@@ -12,6 +12,7 @@ export const healthyVitals: NodeVitals = {
   term: 0,
   elections: 0,
   incompleteLoads: 0,
+  workers: [],
   pendingPartitions: 0,
   isChanging: false,
   hasLayoutConflict: false,

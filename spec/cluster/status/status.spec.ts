@@ -104,7 +104,17 @@ describe('the status reply', () => {
   );
 
   it('keeps format 1, and tolerates added fields', () => {
-    const vitals = { ...troubledVitals, term: 3, elections: 8, incompleteLoads: 2 };
+    const workers = [
+      {
+        name: 'reaper',
+        state: 'running',
+        rounds: 7,
+        lastRoundAgeMs: 0,
+        lastError: 'a peer is down',
+      },
+      { name: 'backup', state: 'idle', rounds: 0, lastRoundAgeMs: null, lastError: '' },
+    ] as const;
+    const vitals = { ...troubledVitals, term: 3, elections: 8, incompleteLoads: 2, workers };
     const encoded = encodeVitals(vitals);
     expect(encoded.subarray(0, stored.length)).to.deep.equal(stored);
     expect(decodeVitals(stored)).to.deep.equal(troubledVitals);

@@ -2,9 +2,11 @@
  * Manages the indexes of large collections (docs/internals/collections.md): it decides when they are
  * checkpointed, and closes those that no collection uses any more.
  */
+
 import { readLatin1 } from '../../../base/bytes.ts';
 import { noop } from '../../../base/maybe-promise.ts';
-import type { System, Timer } from '../../../base/runtime/interfaces.ts';
+import type { System } from '../../../base/runtime/interfaces.ts';
+import { Worker } from '../../../base/runtime/worker.ts';
 import type { Elements } from '../../../model/collections/elements.ts';
 import { defaultPageLimits, type PageLimits } from '../../../model/collections/paged-store.ts';
 import { PageCache } from '../../../model/collections/pages/page-cache.ts';
@@ -61,6 +63,7 @@ interface Tracked {
 }
 
 export class IndexManager {
+  readonly #worker: Worker;
   readonly cache: PageCache;
   readonly directory: IndexDirectory;
   /** Called when a collection should be loaded, so that its journal can be shortened. */
@@ -75,7 +78,6 @@ export class IndexManager {
   readonly #postponed = new Map<IndexOwner, Tracked>();
   /** The time at which each snapshot was last read. */
   readonly #snapshots = new Map<IndexSnapshot, number>();
-  #timer: Timer | undefined;
   #isScheduled = false;
   #isStopped = false;
 
@@ -83,6 +85,7 @@ export class IndexManager {
     const { store, system } = deps;
     const files = new PageFiles(store, system);
     this.#deps = deps;
+    this.#worker = new Worker(deps.system, 'index-maintenance', () => this.#maintain());
     this.cache = new PageCache({ maxBytes: deps.maxBytes, onPressure: () => this.#schedule() });
     this.directory = new IndexDirectory(store, system, files);
     const { cache, directory } = this;
@@ -105,7 +108,7 @@ export class IndexManager {
   /** Stores the open indexes, so that the next start has no journal to replay. */
   async stop(): Promise<void> {
     this.#isStopped = true;
-    this.#timer?.cancel();
+    void this.#worker.stop();
     for (const snapshot of this.#snapshots.keys()) snapshot.close();
     await this.#settled();
     for (const tracked of this.#open.values()) {
@@ -119,7 +122,7 @@ export class IndexManager {
 
   /** Lets the pages of large elements go to disk. `file` is that of a stored index. */
   attach(target: IndexTarget, file?: PageFile): void {
-    const { clock, timers } = this.#deps.system;
+    const { clock } = this.#deps.system;
     const pager = target.elements.paged?.pager;
     if (pager === undefined || pager.isAttached) return;
     const index = new OpenIndex(
@@ -129,7 +132,7 @@ export class IndexManager {
     );
     const nowMs = clock.monotonicMs();
     this.#open.set(target.elements, { index, sinceMs: nowMs, usedAtMs: nowMs, isDue: false });
-    if (!this.#isStopped) this.#timer ??= timers.every(maintenanceMs, () => this.#maintain());
+    this.#worker.runEvery(maintenanceMs);
   }
 
   /** Returns a promise if pages cannot be read at the moment. It never rejects. */
@@ -242,8 +245,7 @@ export class IndexManager {
     if (this.cache.isUnderPressure) this.#relievePressure();
     this.#deps.onMaintained();
     if (this.#open.size > 0) return;
-    this.#timer?.cancel();
-    this.#timer = undefined;
+    this.#worker.suspend();
   }
 
   #expireSnapshots(nowMs: number): void {
