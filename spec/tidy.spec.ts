@@ -260,7 +260,7 @@ describe('the structure of lib', () => {
     [
       'an async function in a pure module',
       {
-        path: 'replication/coordinator/common/read-quorum-tracker.ts',
+        path: 'replication/quorum/read-quorum-tracker.ts',
         text: 'async function get() {}',
       },
       findPurityViolations,

@@ -68,7 +68,7 @@ import {
   initialProgress,
   noImport,
   type SavedImport,
-} from '../../lib/commands/import/import-state.ts';
+} from '../../lib/commands/replicaof/import-state.ts';
 import { decodeLayout, encodeLayout } from '../../lib/model/ring/layout.ts';
 import { decodeAcceptorRow } from '../../lib/replication/ordered/acceptor-store.ts';
 import {

@@ -9,7 +9,7 @@ import { RedisError, StoreError } from '../../lib/base/errors.ts';
 import { runWithCallbacks } from '../../lib/base/maybe-promise.ts';
 import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import type { PeerRequestHandler } from '../../lib/cluster/transport/transport.ts';
-import { nodeIdOf, ReplicationHarness } from '../replication/coordinator/replication-harness.ts';
+import { nodeIdOf, ReplicationHarness } from '../replication/replication-harness.ts';
 import { randomStream } from '../sim/seeded-random.ts';
 import type { FuzzFailure } from './decoder-checks.ts';
 import { generateFuzzInput } from './inputs.ts';

@@ -7,14 +7,14 @@ import { encodeRecord } from '../../lib/model/causal/record-codec.ts';
 import {
   decodeLeaseExtension,
   encodeLeaseExtension,
-} from '../../lib/replication/pipeline/lease-messages.ts';
+} from '../../lib/replication/locks/lease-messages.ts';
 import {
   decodeLogOutcomes,
   decodeShippedLogs,
   encodeLogOutcomes,
   encodeShippedLogs,
   type ShippedLogs,
-} from '../../lib/replication/pipeline/participant-messages.ts';
+} from '../../lib/replication/pipeline/participant/participant-messages.ts';
 import type { LogOutcome } from '../../lib/replication/transactions/remote-logs.ts';
 import { generateArray, sampleRecord, sampleRecordKey } from './samples.ts';
 import { codecTarget, type FuzzTarget } from './target.ts';

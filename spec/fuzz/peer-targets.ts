@@ -60,7 +60,7 @@ import {
   encodeHint,
   encodeReplicate,
   encodeReplicateResponse,
-} from '../../lib/replication/coordinator/common/replicate-messages.ts';
+} from '../../lib/replication/messaging/replicate-messages.ts';
 import {
   type DigestComparison,
   decodeComparisons,
@@ -70,14 +70,14 @@ import {
   encodeReadResponse,
   type ReadResponse,
   writeComparison,
-} from '../../lib/replication/coordinator/reads/read-messages.ts';
-import { decodeFlush, encodeFlush } from '../../lib/replication/coordinator/ring-flush.ts';
+} from '../../lib/replication/reads/read-messages.ts';
+import { decodeFlush, encodeFlush } from '../../lib/replication/replicator/ring-flush.ts';
 import {
   decodeScan,
   decodeScanPage,
   encodeScan,
   encodeScanPage,
-} from '../../lib/replication/coordinator/ring-scan.ts';
+} from '../../lib/replication/scans/ring-scan.ts';
 import {
   decodeTransferPage,
   decodeTransferRequest,

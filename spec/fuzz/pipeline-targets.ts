@@ -5,34 +5,34 @@ import { ByteWriter } from '../../lib/base/byte-writer.ts';
 import { emptyBytes } from '../../lib/base/bytes.ts';
 import { StoreError } from '../../lib/base/errors.ts';
 import { plainSibling, siblingKind } from '../../lib/model/causal/record.ts';
-import type { UpdateResult } from '../../lib/replication/coordinator/common/coordinator.ts';
-import { quorumPolicy } from '../../lib/replication/coordinator/common/quorum-policy.ts';
-import { decodeCommits, encodeCommit } from '../../lib/replication/pipeline/commit-messages.ts';
+import type { UpdateResult } from '../../lib/replication/operations/coordinator.ts';
+import { quorumPolicy } from '../../lib/replication/operations/quorum-policy.ts';
+import { decodeCommits, encodeCommit } from '../../lib/replication/replicator/commit-messages.ts';
 import type {
   ForwardedKeyWrite,
   ForwardedRequest,
   ForwardedResult,
-} from '../../lib/replication/pipeline/forward-messages.ts';
+} from '../../lib/replication/pipeline/requests/forward-messages.ts';
 import {
   decodeForwardedRequests,
   decodeUpdateResult,
   encodeUpdateResult,
   readForwardedResult,
   writeForwardedResult,
-} from '../../lib/replication/pipeline/forward-messages.ts';
-import type { LeafQuery } from '../../lib/replication/pipeline/leaf-checks.ts';
-import { decodeLeafQueries } from '../../lib/replication/pipeline/leaf-checks.ts';
+} from '../../lib/replication/pipeline/requests/forward-messages.ts';
+import type { LeafQuery } from '../../lib/replication/reads/leaf-checks.ts';
+import { decodeLeafQueries } from '../../lib/replication/reads/leaf-checks.ts';
 import {
   decodeLeaseRequest,
   encodeLeaseRequest,
-} from '../../lib/replication/pipeline/lease-messages.ts';
-import type { PopEntry, RelayedPopAcks } from '../../lib/replication/transactions/pop-messages.ts';
+} from '../../lib/replication/locks/lease-messages.ts';
+import type { PopEntry, RelayedPopAcks } from '../../lib/replication/pops/pop-messages.ts';
 import {
   decodeRelayedPopAcks,
   encodePop,
   encodeRelayedPopAcks,
   readPop,
-} from '../../lib/replication/transactions/pop-messages.ts';
+} from '../../lib/replication/pops/pop-messages.ts';
 import { readMark, withMark } from '../../lib/storage/records/provisional-mark.ts';
 import { encodeForwardedRequests, rowOf } from '../replication/pipeline/pipeline-harness.ts';
 import {

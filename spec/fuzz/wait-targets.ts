@@ -11,12 +11,12 @@ import {
   encodeWaitLeave,
   encodeWakeup,
   encodeWakeupReply,
-} from '../../lib/replication/transactions/wait-messages.ts';
+} from '../../lib/replication/blocking/wait-messages.ts';
 import {
   sampleJoins,
   sampleWakeupReplies,
   sampleWakeups,
-} from '../replication/transactions/wait-samples.ts';
+} from '../replication/blocking/wait-samples.ts';
 import { generateArray } from './samples.ts';
 import { codecTarget, type FuzzTarget } from './target.ts';
 

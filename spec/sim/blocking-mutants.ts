@@ -3,9 +3,9 @@
 import type { Mutant } from './mutant-types.ts';
 
 const command = 'lib/commands/collections/blocked-command.ts';
-const waits = 'lib/replication/transactions/key-waits.ts';
-const watch = 'lib/replication/transactions/key-watch.ts';
-const queues = 'lib/replication/transactions/wait-queues.ts';
+const waits = 'lib/replication/blocking/key-waits.ts';
+const watch = 'lib/replication/blocking/key-watch.ts';
+const queues = 'lib/replication/blocking/wait-queues.ts';
 
 function mutant(name: string, why: string, file: string, find: string, replace: string): Mutant {
   return { name, why, only: 'workers', edits: [{ file, find, replace }] };
@@ -50,7 +50,7 @@ export const blockingMutants: readonly Mutant[] = [
   mutant(
     'BL6',
     'the end of a registration is not resent',
-    'lib/replication/transactions/wait-service.ts',
+    'lib/replication/blocking/wait-service.ts',
     'step }, expiresAtMs, noop)',
     'step }, 0, noop)',
   ),
@@ -71,7 +71,7 @@ export const blockingMutants: readonly Mutant[] = [
   mutant(
     'BL9',
     'a client shares a read that started before its command',
-    'lib/replication/transactions/read-coalescer.ts',
+    'lib/replication/blocking/read-coalescer.ts',
     'else if (read.hasStarted) {',
     'else if (false) {',
   ),

@@ -17,8 +17,8 @@ import {
   type PeerRequestHandler,
   type Transport,
 } from '../../lib/cluster/transport/transport.ts';
-import { commitStatus } from '../../lib/replication/pipeline/commit-messages.ts';
-import { decodeForwardedRequests } from '../../lib/replication/pipeline/forward-messages.ts';
+import { commitStatus } from '../../lib/replication/replicator/commit-messages.ts';
+import { decodeForwardedRequests } from '../../lib/replication/pipeline/requests/forward-messages.ts';
 import type { SeededRandom } from './seeded-random.ts';
 
 /** The probability of each message fault, and the maximum delay. */

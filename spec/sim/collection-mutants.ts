@@ -23,7 +23,7 @@ export const collectionMutants: readonly Mutant[] = [
     only: 'carts',
     edits: [
       {
-        file: 'lib/replication/coordinator/common/update-core.ts',
+        file: 'lib/replication/operations/update-core.ts',
         find: 'return elements.length === 0 ? vv : joinVectors(vv, elements);',
         replace: 'return vv;',
       },
@@ -35,7 +35,7 @@ export const collectionMutants: readonly Mutant[] = [
     only: 'carts',
     edits: [
       {
-        file: 'lib/replication/coordinator/reads/element-reads.ts',
+        file: 'lib/replication/reads/element-reads.ts',
         find: 'if (needed <= 0) return true;',
         replace: 'if (needed >= 0) return true;',
       },
@@ -133,7 +133,7 @@ export const collectionMutants: readonly Mutant[] = [
     only: 'amnesia',
     edits: [
       {
-        file: 'lib/replication/coordinator/reads/element-reads.ts',
+        file: 'lib/replication/reads/element-reads.ts',
         find: 'const mayBeDamaged = damage.isPossible &&',
         replace: 'const mayBeDamaged = false &&',
       },
@@ -198,7 +198,7 @@ export const collectionMutants: readonly Mutant[] = [
     only: 'overwrites',
     edits: [
       {
-        file: 'lib/replication/pipeline/quorum-loader.ts',
+        file: 'lib/replication/pipeline/load/quorum-loader.ts',
         find: 'if (this.#isBehind(recordKey, record))',
         replace: 'if (this.#isBehind(recordKey, record) && r < 0)',
       },
@@ -210,7 +210,7 @@ export const collectionMutants: readonly Mutant[] = [
     spec: 'spec/sim/stale-metadata.spec.ts',
     edits: [
       {
-        file: 'lib/replication/pipeline/quorum-loader.ts',
+        file: 'lib/replication/pipeline/load/quorum-loader.ts',
         find: 'if (this.#isBehind(recordKey, record))',
         replace: 'if (holdsCollection(record) && this.#isBehind(recordKey, record))',
       },

@@ -9,7 +9,7 @@ export const crossGroupMutants: readonly Mutant[] = [
     only: 'cross-group',
     edits: [
       {
-        file: 'lib/replication/pipeline/hidden-keys.ts',
+        file: 'lib/replication/locks/hidden-keys.ts',
         find: 'if (this.#commits.has(name)) return;',
         replace: 'if (name) return;',
       },
@@ -33,7 +33,7 @@ export const crossGroupMutants: readonly Mutant[] = [
     only: 'cross-group',
     edits: [
       {
-        file: 'lib/replication/pipeline/leases.ts',
+        file: 'lib/replication/locks/leases.ts',
         find: 'if (!leadership.grantsLeases || !this.#locks.areFree(ownSlots)) return false;',
         replace: 'if (!this.#locks.areFree(ownSlots)) return true;',
       },

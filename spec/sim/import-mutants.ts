@@ -17,35 +17,35 @@ export const importMutants: readonly Mutant[] = [
   mutant(
     'import-expires-keys',
     'a key expires before the command that extends it arrives',
-    'lib/commands/import/import-store.ts',
+    'lib/server/live-import/import-store.ts',
     'isActive ? startedAtMs : undefined',
     'undefined',
   ),
   mutant(
     'import-repeats-uncertain',
     'a write of unknown outcome is retried',
-    'lib/commands/import/ring-writer.ts',
+    'lib/server/live-import/ring-writer.ts',
     "if (code === 'uncertain' ||",
     "if (code === 'uncertain') return; if (",
   ),
   mutant(
     'import-keeps-checkpoint',
     'a crash resumes from the checkpoint of an earlier shutdown',
-    'lib/commands/import/live-import.ts',
+    'lib/server/live-import/live-import.ts',
     '{ record, checkpoint: undefined }',
     '{ record }',
   ),
   mutant(
     'import-keeps-stale-keys',
     'a new snapshot is loaded over the old data',
-    'lib/commands/import/live-import.ts',
+    'lib/server/live-import/live-import.ts',
     'if (mayErase) await flushDataset(call);',
     '',
   ),
   mutant(
     'import-without-majority',
     'an importer that missed the cutover keeps writing',
-    'lib/commands/import/applier.ts',
+    'lib/server/live-import/applier.ts',
     '!(await this.#authority.confirm())',
     'false',
   ),
@@ -55,7 +55,7 @@ export const importMutants: readonly Mutant[] = [
     spec: cutover,
     edits: [
       {
-        file: 'lib/commands/import/import-exchange.ts',
+        file: 'lib/server/live-import/import-exchange.ts',
         find: 'if (message.size !== undefined) this.#sizes.set(from, message.size);',
         replace: '',
       },
@@ -67,7 +67,7 @@ export const importMutants: readonly Mutant[] = [
     spec: cutover,
     edits: [
       {
-        file: 'lib/commands/import/import-exchange.ts',
+        file: 'lib/server/live-import/import-exchange.ts',
         find: ' || ring.isDown(member) ? largest',
         replace: ' ? largest',
       },
@@ -79,7 +79,7 @@ export const importMutants: readonly Mutant[] = [
     spec: cutover,
     edits: [
       {
-        file: 'lib/commands/import/follower.ts',
+        file: 'lib/server/live-import/follower.ts',
         find: 'end?.offset ?? this.#received',
         replace: 'this.#received',
       },
@@ -90,7 +90,7 @@ export const importMutants: readonly Mutant[] = [
     why: 'an import ends unnoticed while the importing node is down',
     spec: cutover,
     edits: [
-      { file: 'lib/commands/import/live-import.ts', find: ': [importerDown])', replace: ': [])' },
+      { file: 'lib/server/live-import/live-import.ts', find: ': [importerDown])', replace: ': [])' },
     ],
   },
   {
@@ -99,7 +99,7 @@ export const importMutants: readonly Mutant[] = [
     spec: cutover,
     edits: [
       {
-        file: 'lib/commands/dump/eviction-watch.ts',
+        file: 'lib/commands/load/eviction-watch.ts',
         find: 'imports?.memberSizes() ?? ',
         replace: '',
       },

@@ -22,7 +22,7 @@ export const linearMutants: readonly Mutant[] = [
     only: 'transfers',
     edits: [
       {
-        file: 'lib/replication/pipeline/lease-scheduler.ts',
+        file: 'lib/replication/pipeline/lock/lease-scheduler.ts',
         find: 'batch.inFlight = cohort;',
         replace: 'batch.inFlight = cohort; batch.lease.release();',
       },
@@ -34,7 +34,7 @@ export const linearMutants: readonly Mutant[] = [
     only: 'linear-healthy',
     edits: [
       {
-        file: 'lib/replication/pipeline/router.ts',
+        file: 'lib/replication/pipeline/route/router.ts',
         find: 'request.skipsLease = coordinator === undefined;',
         replace:
           "request.skipsLease = true;\nif (request.access === 'overwrite' && ring.isOwner(recordKey.slot)) return ring.self;\nrequest.skipsLease = coordinator === undefined;",
@@ -83,7 +83,7 @@ export const linearMutants: readonly Mutant[] = [
     only: 'linear-crowd',
     edits: [
       {
-        file: 'lib/replication/coordinator/reads/digest-reads.ts',
+        file: 'lib/replication/reads/digest-reads.ts',
         find: 'if (isReplicated || !mapper.needsWriteBack) settle();',
         replace: 'if (isReplicated || mapper.needsWriteBack) settle();',
       },

@@ -21,7 +21,7 @@ export const multiKeyMutants: readonly Mutant[] = [
     only: 'multi-key',
     edits: [
       {
-        file: 'lib/replication/coordinator/reads/atomic-reads.ts',
+        file: 'lib/replication/reads/atomic-reads.ts',
         find: 'versions.get(id)?.equals(encodeCausalState(record))',
         replace: 'true',
       },

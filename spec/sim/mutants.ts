@@ -161,7 +161,7 @@ export const mutants: readonly Mutant[] = [
     why: 'a DYN.PUT is retried at the next coordinator when the first stops responding',
     edits: [
       {
-        file: 'lib/replication/pipeline/router.ts',
+        file: 'lib/replication/pipeline/route/router.ts',
         find: 'if (this.#mayRepeat(request))',
         replace: "if (this.#mayRepeat(request) || request.access === 'context')",
       },
@@ -172,12 +172,12 @@ export const mutants: readonly Mutant[] = [
     why: 'one fallback stands in for two owners and is counted twice toward W',
     edits: [
       {
-        file: 'lib/replication/pipeline/replication.ts',
+        file: 'lib/replication/replicator/replication.ts',
         find: '!this.#fallbacks.includes(member) && ',
         replace: '',
       },
       {
-        file: 'lib/replication/coordinator/common/write-quorum-tracker.ts',
+        file: 'lib/replication/quorum/write-quorum-tracker.ts',
         find: 'other.member === copy.member || ',
         replace: '',
       },
@@ -188,7 +188,7 @@ export const mutants: readonly Mutant[] = [
     why: 'the "not found" of a fallback without a hint counts toward R',
     edits: [
       {
-        file: 'lib/replication/coordinator/reads/quorum-read.ts',
+        file: 'lib/replication/reads/quorum-read.ts',
         find: "    if (response.kind === 'record') this.#tracker.record(member, response.record);",
         replace:
           "    if (response.kind === 'nothing') this.#tracker.record(member, { vv: [], siblings: [] });\n    if (response.kind === 'record') this.#tracker.record(member, response.record);",
@@ -222,7 +222,7 @@ export const mutants: readonly Mutant[] = [
     why: 'SCAN returns a page even if too few owners replied',
     edits: [
       {
-        file: 'lib/replication/coordinator/ring-scan.ts',
+        file: 'lib/replication/scans/ring-scan.ts',
         find: 'if (responded < needed) return',
         replace: 'if (responded < Math.min(0, needed)) return',
       },
@@ -233,7 +233,7 @@ export const mutants: readonly Mutant[] = [
     why: 'WAIT counts owners that lack the write',
     edits: [
       {
-        file: 'lib/replication/coordinator/key-replica-count.ts',
+        file: 'lib/replication/inspection/key-replica-count.ts',
         find: 'return hasSeenAll && count(record) === count(merged);',
         replace: 'return true;',
       },

@@ -118,7 +118,7 @@ export const orderedMutants: readonly Mutant[] = [
     only: 'list-append',
     edits: [
       {
-        file: 'lib/replication/pipeline/executor.ts',
+        file: 'lib/replication/pipeline/execute/executor.ts',
         find: 'request.isOrdered = true;',
         replace: ';',
       },
@@ -130,7 +130,7 @@ export const orderedMutants: readonly Mutant[] = [
     spec: 'spec/sim/ordered-commit.spec.ts',
     edits: [
       {
-        file: 'lib/replication/pipeline/request-chain.ts',
+        file: 'lib/replication/pipeline/claim/request-chain.ts',
         find: 'if (followsBy === 0) return',
         replace: 'if (followsBy >= 0) return',
       },
@@ -154,7 +154,7 @@ export const orderedMutants: readonly Mutant[] = [
     only: 'usual',
     edits: [
       {
-        file: 'lib/replication/pipeline/claimer.ts',
+        file: 'lib/replication/pipeline/claim/claimer.ts',
         find: '    this.#onClaimed(batch);',
         replace: 'this.#deps.replica.dotSource.clock.repeatFrom(0, () => this.#onClaimed(batch));',
       },
@@ -190,7 +190,7 @@ export const orderedMutants: readonly Mutant[] = [
     spec: 'spec/sim/ordered-commit.spec.ts',
     edits: [
       {
-        file: 'lib/replication/pipeline/loaded-records.ts',
+        file: 'lib/replication/pipeline/load/loaded-records.ts',
         find: 'isReplicated || isProposed',
         replace: 'isReplicated',
       },
@@ -202,7 +202,7 @@ export const orderedMutants: readonly Mutant[] = [
     only: 'fencing',
     edits: [
       {
-        file: 'lib/replication/coordinator/common/quorum-policy.ts',
+        file: 'lib/replication/operations/quorum-policy.ts',
         find: "deps.ring.allSupport('ordered-commit')",
         replace: 'false',
       },
@@ -214,7 +214,7 @@ export const orderedMutants: readonly Mutant[] = [
     only: 'failovers',
     edits: [
       {
-        file: 'lib/replication/pipeline/claimer.ts',
+        file: 'lib/replication/pipeline/claim/claimer.ts',
         find: 'identity && receipts.get(requestIdText(identity))',
         replace: 'undefined',
       },
@@ -226,7 +226,7 @@ export const orderedMutants: readonly Mutant[] = [
     only: 'failovers',
     edits: [
       {
-        file: 'lib/replication/pipeline/claimer.ts',
+        file: 'lib/replication/pipeline/claim/claimer.ts',
         find: 'identity.sentAtMs <= this',
         replace: 'false && 0 <= this',
       },
@@ -238,7 +238,7 @@ export const orderedMutants: readonly Mutant[] = [
     only: 'late-proposals',
     edits: [
       {
-        file: 'lib/replication/coordinator/reads/strict-read.ts',
+        file: 'lib/replication/reads/strict-read.ts',
         find: 'await writeNothing();',
         replace: '',
       },

@@ -9,7 +9,7 @@ export const pipelineMutants: readonly Mutant[] = [
     only: 'transfers',
     edits: [
       {
-        file: 'lib/replication/pipeline/leaf-checks.ts',
+        file: 'lib/replication/reads/leaf-checks.ts',
         find: 'return hash64Equals(this, theirs);',
         replace: 'return true;',
       },
@@ -21,7 +21,7 @@ export const pipelineMutants: readonly Mutant[] = [
     only: 'linear-crowd',
     edits: [
       {
-        file: 'lib/replication/pipeline/pending-commits.ts',
+        file: 'lib/replication/quorum/pending-commits.ts',
         find: 'if (awaitedRows === 0) return undefined;',
         replace: 'if (awaitedRows >= 0) return undefined;',
       },
@@ -33,13 +33,13 @@ export const pipelineMutants: readonly Mutant[] = [
     only: 'linear-healthy',
     edits: [
       {
-        file: 'lib/replication/pipeline/locker.ts',
+        file: 'lib/replication/pipeline/lock/locker.ts',
         find: 'coordinator !== ring.self',
         replace: '!ring.isOwner(slot)',
       },
       // Misrouting is otherwise too rare to expose the missing lease.
       {
-        file: 'lib/replication/pipeline/router.ts',
+        file: 'lib/replication/pipeline/route/router.ts',
         find: 'if (coordinator !== undefined) return coordinator;',
         replace: 'if (coordinator !== undefined) return ring.self;',
       },
@@ -50,7 +50,7 @@ export const pipelineMutants: readonly Mutant[] = [
     why: 'a request overtakes those that wait for the same slot',
     edits: [
       {
-        file: 'lib/replication/pipeline/locker.ts',
+        file: 'lib/replication/pipeline/lock/locker.ts',
         find: 'last.requests.push(request);',
         replace: 'last.requests.unshift(request);',
       },
@@ -62,7 +62,7 @@ export const pipelineMutants: readonly Mutant[] = [
     only: 'transfers',
     edits: [
       {
-        file: 'lib/replication/pipeline/quorum-commit.ts',
+        file: 'lib/replication/pipeline/commit/quorum-commit.ts',
         find: 'commitMessages.add(owner, this, length);',
         replace:
           'const body = this.#body;\n' +
@@ -76,7 +76,7 @@ export const pipelineMutants: readonly Mutant[] = [
     why: 'an unanswered INCR is forwarded again, so it is applied twice',
     edits: [
       {
-        file: 'lib/replication/pipeline/router.ts',
+        file: 'lib/replication/pipeline/route/router.ts',
         find: 'else if (!request.isReadOnly) return false;',
         replace: "else if (request.access !== 'modify') return false;",
       },

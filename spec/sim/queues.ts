@@ -9,7 +9,7 @@
  *   C4  a consumer group receives every entry that remains in its stream
  *
  * Elements popped for a client that received no reply are requeued before the final check
- * (lib/replication/transactions/unacked-pops.ts).
+ * (lib/replication/pops/unacked-pops.ts).
  */
 
 import type { SeededRandom } from './seeded-random.ts';

@@ -6,7 +6,7 @@
 import { expect } from 'chai';
 import { MemberAddresses } from '../../lib/cluster/membership/addresses.ts';
 import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
-import { DirectCommit } from '../../lib/replication/pipeline/direct-commit.ts';
+import { DirectCommit } from '../../lib/replication/pipeline/commit/direct-commit.ts';
 import { repairKinds } from '../support/repair-kinds.ts';
 import { SimRing } from './sim-ring.ts';
 

@@ -3,7 +3,7 @@
 import { expect } from 'chai';
 import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import type { Transport } from '../../lib/cluster/transport/transport.ts';
-import { confirmAfterMs, lingerMs } from '../../lib/replication/transactions/key-waits.ts';
+import { confirmAfterMs, lingerMs } from '../../lib/replication/blocking/key-waits.ts';
 import { loadReleasedNode } from './released-program.ts';
 import type { CommandArg } from './sim-connection.ts';
 import { SimRing, type SimRingOptions } from './sim-ring.ts';

@@ -43,7 +43,7 @@ export const sloppyMutants = [
     only: 'sloppy',
     edits: [
       {
-        file: 'lib/replication/pipeline/sloppy-execution.ts',
+        file: 'lib/replication/pipeline/execute/sloppy-execution.ts',
         find: 'if (marked) view',
         replace: 'if (false) view',
       },

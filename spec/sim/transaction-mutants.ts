@@ -33,7 +33,7 @@ export const transactionMutants: readonly Mutant[] = [
     only: 'linear-healthy',
     edits: [
       {
-        file: 'lib/replication/pipeline/lease-scheduler.ts',
+        file: 'lib/replication/pipeline/lock/lease-scheduler.ts',
         find: 'lease?.release();',
         replace: '',
       },
@@ -45,7 +45,7 @@ export const transactionMutants: readonly Mutant[] = [
     only: 'transfers',
     edits: [
       {
-        file: 'lib/replication/pipeline/executor.ts',
+        file: 'lib/replication/pipeline/execute/executor.ts',
         find: 'records.keepSpeculative(txn.view);',
         replace:
           'const changed = txn.view.changed.filter(({ recordKey }) => !txn.view.missing.includes(recordKey));\nrecords.store.write(records.store.stage(changed, false), { resolve() {}, reject() {} });',
@@ -58,7 +58,7 @@ export const transactionMutants: readonly Mutant[] = [
     only: 'transfers',
     edits: [
       {
-        file: 'lib/replication/pipeline/transaction-service.ts',
+        file: 'lib/replication/frontend/transaction-service.ts',
         find: '    await this.#deps.replica.staging.settled(recordKeys);\n',
         replace: '',
       },
@@ -70,14 +70,14 @@ export const transactionMutants: readonly Mutant[] = [
     only: 'transfers',
     edits: [
       {
-        file: 'lib/replication/pipeline/leases.ts',
+        file: 'lib/replication/locks/leases.ts',
         find: 'const call = transport.call(ring.idOf(grantor), kind, body, settings().timeoutMs);',
         replace:
           'const call = this.#deps.throttle.run(0, () =>\n        transport.call(ring.idOf(grantor), kind, body, settings().timeoutMs),\n      );',
       },
       // Otherwise the throttle would notice the deadlock and raise its limit.
       {
-        file: 'lib/replication/coordinator/common/throttle.ts',
+        file: 'lib/replication/pipeline/admit/throttle.ts',
         find: 'if (!this.#hasProgressed)',
         replace: 'if (false)',
       },
@@ -101,7 +101,7 @@ export const transactionMutants: readonly Mutant[] = [
     only: 'queues',
     edits: [
       {
-        file: 'lib/replication/transactions/unacked-pops.ts',
+        file: 'lib/replication/pops/unacked-pops.ts',
         find: 'system.timers.after((rank + 1) * staggerMs, () => this.#return(number));',
         replace: '',
       },
@@ -125,7 +125,7 @@ export const transactionMutants: readonly Mutant[] = [
     spec: 'spec/sim/broken-links.spec.ts',
     edits: [
       {
-        file: 'lib/replication/transactions/pop-ack-sender.ts',
+        file: 'lib/replication/pops/pop-ack-sender.ts',
         find: '() => this.#relay(owner, acks)',
         replace: 'noop',
       },
@@ -137,7 +137,7 @@ export const transactionMutants: readonly Mutant[] = [
     spec: 'spec/sim/unacked-pops.slow.spec.ts',
     edits: [
       {
-        file: 'lib/replication/transactions/unacked-pops.ts',
+        file: 'lib/replication/pops/unacked-pops.ts',
         find: "keyTimeOf(record, 'deleted') > timestamp",
         replace: 'false',
       },
@@ -149,7 +149,7 @@ export const transactionMutants: readonly Mutant[] = [
     spec: 'spec/sim/flushes.spec.ts',
     edits: [
       {
-        file: 'lib/replication/coordinator/ring-flush.ts',
+        file: 'lib/replication/replicator/ring-flush.ts',
         find: 'length - maxMissing',
         replace: '0',
       },
@@ -161,7 +161,7 @@ export const transactionMutants: readonly Mutant[] = [
     spec: 'spec/sim/flushes.spec.ts',
     edits: [
       {
-        file: 'lib/replication/coordinator/ring-flush.ts',
+        file: 'lib/replication/replicator/ring-flush.ts',
         find: '  await isPropagated;\n',
         replace: '',
       },

@@ -1,6 +1,6 @@
 /**
  * Worker workload. Clients block on several keys through all five nodes, in rounds, so that most find
- * the keys watched already (lib/replication/transactions/key-watch.ts). Wakeups are delayed or lost,
+ * the keys watched already (lib/replication/blocking/key-watch.ts). Wakeups are delayed or lost,
  * clients disconnect, and nodes fail:
  *
  *   W1  soon after the faults end, no client is blocked on a key that has data

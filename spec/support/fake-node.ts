@@ -22,8 +22,8 @@ import type {
 import { aclCatalogue } from '../../lib/commands/dispatch/catalogue.ts';
 import { Dispatcher } from '../../lib/commands/dispatch/dispatcher.ts';
 import { commandTable } from '../../lib/commands/dispatch/table.ts';
-import { SaveManager } from '../../lib/commands/dump-files/saves.ts';
-import { ValueTransfers } from '../../lib/commands/dump-files/value-transfers.ts';
+import { SaveManager } from '../../lib/storage/dumps/saves.ts';
+import { ValueTransfers } from '../../lib/commands/core/value-transfers.ts';
 import type { Client, ClientUsage, TrafficCounters } from '../../lib/commands/session/clients.ts';
 import { Session } from '../../lib/commands/session/session.ts';
 import { UserRegistry } from '../../lib/commands/session/users.ts';

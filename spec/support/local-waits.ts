@@ -1,8 +1,8 @@
 /** The blocked-client table of a node that has no peers and whose keys never signal a change. */
 
 import type { System } from '../../lib/base/runtime/interfaces.ts';
-import { KeyWaits } from '../../lib/replication/transactions/key-waits.ts';
-import { WaitQueues } from '../../lib/replication/transactions/wait-queues.ts';
+import { KeyWaits } from '../../lib/replication/blocking/key-waits.ts';
+import { WaitQueues } from '../../lib/replication/blocking/wait-queues.ts';
 import { KeyLocator } from '../../lib/storage/records/record-key.ts';
 
 export function createLocalWaits(system: System): KeyWaits {

@@ -25,13 +25,13 @@ import {
   type ReadOptions,
   type UpdateResult,
   type WriteOptions,
-} from '../../lib/replication/coordinator/common/coordinator.ts';
-import type { Quorum } from '../../lib/replication/coordinator/common/quorum-policy.ts';
+} from '../../lib/replication/operations/coordinator.ts';
+import type { Quorum } from '../../lib/replication/operations/quorum-policy.ts';
 import {
   executePut,
   executeUpdate,
   isBlindSet,
-} from '../../lib/replication/coordinator/common/update-core.ts';
+} from '../../lib/replication/operations/update-core.ts';
 import { scanCursorStep } from '../../lib/storage/engine/keys.ts';
 import { noActors } from '../../lib/storage/records/actor-allocator.ts';
 import type { StoredKey } from '../../lib/storage/replica/staged-record.ts';

@@ -5,9 +5,9 @@ import { notLoaded } from '../../lib/base/errors.ts';
 import type { MaybePromise } from '../../lib/base/maybe-promise.ts';
 import { andThen, Deferred } from '../../lib/base/maybe-promise.ts';
 import { singleNodeCounters } from '../../lib/model/causal/counter-writes.ts';
-import type { KeysCoordinator } from '../../lib/replication/coordinator/common/coordinator.ts';
-import { ErrorResult, runRequest } from '../../lib/replication/pipeline/execution.ts';
-import { TransactionRequest } from '../../lib/replication/pipeline/transaction-request.ts';
+import type { KeysCoordinator } from '../../lib/replication/operations/coordinator.ts';
+import { ErrorResult, runRequest } from '../../lib/replication/pipeline/execute/execution.ts';
+import { TransactionRequest } from '../../lib/replication/pipeline/requests/transaction-request.ts';
 import type {
   Transaction,
   TransactionManager,

@@ -14,7 +14,7 @@
  *   varint capabilities | varint term (terms.ts) | ring time u48 (ms) |
  *   varint 1 + round trip to the nearest member in ms, or 0 (remoteness.ts) |
  *   varint capabilities common to all members |
- *   u8 1 if the sender may have lost records (common/damage-tracker.ts) |
+ *   u8 1 if the sender may have lost records (quorum/damage-tracker.ts) |
  *   u8 1 if this process has wiped its disk (replication/handoff/node-rebuild.ts) |
  *   u8 1 if its disk is full (full-disks.ts) | client endpoint (model/ring/client-endpoint.ts) |
  *   u8 1 if it holds hints of sloppy writes

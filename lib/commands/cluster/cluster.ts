@@ -8,7 +8,7 @@ import { RedisError } from '../../base/errors.ts';
 import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
 import { slotCount, slotOf } from '../../model/ring/slots.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
-import { maxScanPageKeys } from '../../replication/coordinator/common/coordinator.ts';
+import { maxScanPageKeys } from '../../replication/operations/coordinator.ts';
 import type { Command, CommandContext, Handler } from '../core/command.ts';
 import { helpSubcommand } from '../core/help.ts';
 import { argument, parseClampedInteger } from '../protocol/arguments.ts';

@@ -1,6 +1,6 @@
 /**
  * Runs a blocking command while it waits. The command reads only the keys that may have data
- * (replication/transactions/key-watch.ts). Before it times out or passes over a key that is presumed
+ * (replication/blocking/key-watch.ts). Before it times out or passes over a key that is presumed
  * empty, it confirms that key with a read that the node's other clients share
  * (rule: confirmed emptiness).
  */
@@ -10,8 +10,8 @@ import { hasCode, isUnavailable, RedisError } from '../../base/errors.ts';
 import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
 import type { Timer } from '../../base/runtime/interfaces.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
-import type { KeyWaitHandle, WaitRequest } from '../../replication/transactions/key-waits.ts';
-import type { KeyOutcome } from '../../replication/transactions/key-watch.ts';
+import type { KeyWaitHandle, WaitRequest } from '../../replication/blocking/key-waits.ts';
+import type { KeyOutcome } from '../../replication/blocking/key-watch.ts';
 import type { CommandContext, Handler } from '../core/command.ts';
 import { peekKey } from '../keyspace/access.ts';
 import { argument } from '../protocol/arguments.ts';
@@ -45,7 +45,7 @@ export interface BlockingCommand {
   readonly consumedKey?: (reply: Reply, args: readonly Buffer[]) => Buffer | undefined;
   /**
    * Names the client's wait queue. A new element wakes one client per queue
-   * (replication/transactions/wait-queues.ts). Omitted by commands that only read.
+   * (replication/blocking/wait-queues.ts). Omitted by commands that only read.
    */
   readonly queueOf?: (args: readonly Buffer[]) => string;
   /**
@@ -68,7 +68,7 @@ export interface BlockingCommand {
   readonly unblockError?: UnblockErrorResolver;
   /**
    * Set if popped elements are requeued when the reply is lost
-   * (replication/transactions/unacked-pops.ts), which makes it safe to retry an uncertain attempt.
+   * (replication/pops/unacked-pops.ts), which makes it safe to retry an uncertain attempt.
    */
   readonly requeuesIfUnacked?: true;
 }

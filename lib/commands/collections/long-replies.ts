@@ -21,7 +21,7 @@ import type { KeyElements } from '../../replication/transactions/key-elements.ts
 import { databaseKeyId } from '../../replication/transactions/transaction.ts';
 import type { SnapshotRange } from '../../storage/replica/indexes/index-snapshot.ts';
 import type { CommandContext, Handler } from '../core/command.ts';
-import { finalCursor, formatTransferCursor } from '../dump-files/value-transfers.ts';
+import { finalCursor, formatTransferCursor } from '../core/value-transfers.ts';
 import { argument } from '../protocol/arguments.ts';
 import { atomicOnlyHandler, currentTransaction } from '../transactions/atomic-handler.ts';
 import { canTakeSnapshot, estimatedBytes, SnapshotTransfer } from './snapshot-transfer.ts';

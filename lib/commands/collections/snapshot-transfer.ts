@@ -6,7 +6,7 @@ import type { Element } from '../../model/collections/pages/ordering.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import type { IndexSnapshot, SnapshotRange } from '../../storage/replica/indexes/index-snapshot.ts';
 import type { CommandContext } from '../core/command.ts';
-import { expiredCursorMessage } from '../dump-files/value-transfers.ts';
+import { expiredCursorMessage } from '../core/value-transfers.ts';
 import { currentTransaction } from '../transactions/atomic-handler.ts';
 
 export const pieceBytes: number = 512 * 1024;

@@ -17,12 +17,12 @@ import {
   type Reply,
   ReplySequence,
 } from '../../redis/resp/reply.ts';
-import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
+import type { Coordinator } from '../../replication/operations/coordinator.ts';
 import {
   defaultPolicy,
   type QuorumPolicy,
   quorumPolicy,
-} from '../../replication/coordinator/common/quorum-policy.ts';
+} from '../../replication/operations/quorum-policy.ts';
 import type {
   RunOperation,
   TransactionTraits,
@@ -36,7 +36,7 @@ import type { CommandDeps } from '../core/deps.ts';
 import type { Dispatch } from '../core/dispatch.ts';
 import { Diagnostics } from '../diagnostics/diagnostics.ts';
 import { type CommandCounters, Statistics } from '../diagnostics/statistics.ts';
-import { withReplayCommands } from '../import/stream-commands.ts';
+import { withReplayCommands } from '../replicaof/stream-commands.ts';
 import { recordKeyUsage } from '../keyspace/key-usage.ts';
 import { commandPolicy } from '../keyspace/sloppy-commands.ts';
 import type { CommandMetadata } from '../metadata/command-metadata.ts';

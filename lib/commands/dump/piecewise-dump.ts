@@ -30,7 +30,7 @@ import {
   finalCursor,
   formatTransferCursor,
   parseTransferCursor,
-} from '../dump-files/value-transfers.ts';
+} from '../core/value-transfers.ts';
 import { lookUpAny } from '../keyspace/access.ts';
 import { HashView } from '../keyspace/hash-view.ts';
 import { firstArgumentKey } from '../metadata/command-metadata.ts';

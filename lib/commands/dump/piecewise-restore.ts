@@ -24,7 +24,7 @@ import {
   expiredCursorMessage,
   formatTransferCursor,
   parseTransferCursor,
-} from '../dump-files/value-transfers.ts';
+} from '../core/value-transfers.ts';
 import { updateKey } from '../keyspace/access.ts';
 import { firstArgumentKey } from '../metadata/command-metadata.ts';
 import { argument, isKeyword, OptionReader } from '../protocol/arguments.ts';

@@ -9,7 +9,7 @@ import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
 import { fieldValueOf } from '../../model/collections/hash-fields.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import { Bulk, type Reply } from '../../redis/resp/reply.ts';
-import type { KeyExplanation } from '../../replication/coordinator/common/coordinator.ts';
+import type { KeyExplanation } from '../../replication/operations/coordinator.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
 import { atomicOnFirstKey, elementsToRead } from '../collections/elements.ts';

@@ -15,8 +15,8 @@ import type {
   KeyExplanation,
   PutRequest,
   ReadOptions,
-} from '../../replication/coordinator/common/coordinator.ts';
-import { collectionHasNoSiblingsMessage } from '../../replication/coordinator/common/update-core.ts';
+} from '../../replication/operations/coordinator.ts';
+import { collectionHasNoSiblingsMessage } from '../../replication/operations/update-core.ts';
 import { type Command, type CommandContext, type Handler, wallMsOf } from '../core/command.ts';
 import { isCollection } from '../keyspace/access.ts';
 import { putVersioned } from '../keyspace/tracked.ts';

@@ -17,7 +17,7 @@
  *             16 (added to the above): the reply may be a handle (collections/long-replies.ts)
  *   reply     the reply of EXEC (redis/resp/reply-codec.ts)
  *             | with flag 4: varint count | each key that was read
- *             | the label of each unacknowledged pop (replication/transactions/unacked-pops.ts)
+ *             | the label of each unacknowledged pop (replication/pops/unacked-pops.ts)
  *
  * Keys, versions, arguments, rules and labels are length-prefixed. ACL permissions for a client's
  * commands are checked on the node it is connected to. Commands called by scripts are checked on

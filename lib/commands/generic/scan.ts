@@ -14,7 +14,7 @@ import { ok, type Reply } from '../../redis/resp/reply.ts';
 import {
   type KeyScanPage,
   maxScanPageKeys,
-} from '../../replication/coordinator/common/coordinator.ts';
+} from '../../replication/operations/coordinator.ts';
 import type { Transaction } from '../../replication/transactions/transaction.ts';
 import { scanCursorStep } from '../../storage/engine/keys.ts';
 import type { Command, CommandContext, Handler } from '../core/command.ts';

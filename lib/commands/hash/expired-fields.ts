@@ -3,7 +3,7 @@ import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { DatabaseKey } from '../../replication/transactions/transaction.ts';
 import { notifyCollectionChanged } from '../collections/elements.ts';
 import type { CommandContext } from '../core/command.ts';
-import { withNewSession } from '../dump/internal-context.ts';
+import { withNewSession } from '../replay/internal-context.ts';
 import { HashView } from '../keyspace/hash-view.ts';
 import { hashEvent } from '../notifications/notifier.ts';
 import { contextInTransaction } from '../transactions/atomic-handler.ts';

@@ -10,9 +10,9 @@ import { andThen, isPromise, type MaybePromise } from '../../base/maybe-promise.
 import { siblingKind } from '../../model/causal/record.ts';
 import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
-import { copyUpdate } from '../../replication/coordinator/common/borrowed.ts';
-import type { UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
-import { defaultPolicy } from '../../replication/coordinator/common/quorum-policy.ts';
+import { copyUpdate } from '../../replication/operations/borrowed.ts';
+import type { UpdateResult } from '../../replication/operations/coordinator.ts';
+import { defaultPolicy } from '../../replication/operations/quorum-policy.ts';
 import { type ElementKind, elementKindOf } from '../../storage/engine/element-keys.ts';
 import type { CommandContext } from '../core/command.ts';
 import type { Statistics } from '../diagnostics/statistics.ts';

@@ -1,11 +1,11 @@
 /** Derives a request's quorum policy from the command table and the connection's settings. */
 
-import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
+import type { Coordinator } from '../../replication/operations/coordinator.ts';
 import {
   type QuorumPolicy,
   quorumPolicy,
   type SloppyScope,
-} from '../../replication/coordinator/common/quorum-policy.ts';
+} from '../../replication/operations/quorum-policy.ts';
 import type { CommandEntry, QueuedCommand } from '../core/command.ts';
 import type { Session } from '../session/session.ts';
 

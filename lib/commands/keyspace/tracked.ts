@@ -12,7 +12,7 @@ import type {
   PutRequest,
   UpdateResult,
   WriteOptions,
-} from '../../replication/coordinator/common/coordinator.ts';
+} from '../../replication/operations/coordinator.ts';
 import type { DatabaseKey } from '../../replication/transactions/transaction.ts';
 import { type CommandContext, wallMsOf } from '../core/command.ts';
 import { eventsOfUpdate, type KeyEvent, keyEvents } from '../notifications/notifier.ts';

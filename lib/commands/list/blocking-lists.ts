@@ -1,6 +1,6 @@
 /** Blocking list commands, which wait until a list has an element. */
 import { nullArray } from '../../redis/resp/reply.ts';
-import { listQueue } from '../../replication/transactions/wait-queues.ts';
+import { listQueue } from '../../replication/blocking/wait-queues.ts';
 import type { UnblockErrorResolver } from '../collections/blocked-command.ts';
 import {
   blockingHandler,

@@ -1,6 +1,6 @@
 /**
  * LMOVE and its variants. If no node can run the transaction, the move runs as a pop and a push.
- * The pop stays unacknowledged until the push succeeds (replication/transactions/unacked-pops.ts), so
+ * The pop stays unacknowledged until the push succeeds (replication/pops/unacked-pops.ts), so
  * the item is requeued if the push fails or this node dies in between. A failure can therefore
  * leave the item in both lists, but cannot lose it.
  */

@@ -9,7 +9,7 @@
 import type { System } from '../../base/runtime/interfaces.ts';
 import type { PubSub } from '../../cluster/pubsub/pubsub.ts';
 import type { Update, UpdateKind } from '../../model/strings/update.ts';
-import type { UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
+import type { UpdateResult } from '../../replication/operations/coordinator.ts';
 import type { Clients } from '../session/clients.ts';
 import type { Session } from '../session/session.ts';
 import type { Settings } from '../settings/settings.ts';

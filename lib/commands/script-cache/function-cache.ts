@@ -17,7 +17,7 @@ import type { FunctionLibrary } from '../../redis/lua/host.ts';
 import {
   type Coordinator,
   maxScanPageKeys,
-} from '../../replication/coordinator/common/coordinator.ts';
+} from '../../replication/operations/coordinator.ts';
 
 /**
  * The database that stores function libraries. Clients cannot select it unless `databases` is 256.

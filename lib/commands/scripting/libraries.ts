@@ -1,7 +1,7 @@
 /** Reads and writes the ring's function libraries for the FUNCTION subcommands. */
 import { RedisError } from '../../base/errors.ts';
 import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
-import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
+import type { Coordinator } from '../../replication/operations/coordinator.ts';
 import type { CommandContext } from '../core/command.ts';
 import {
   type CompiledLibrary,

@@ -10,7 +10,7 @@
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { slotCount, slotOf } from '../../model/ring/slots.ts';
-import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
+import type { Coordinator } from '../../replication/operations/coordinator.ts';
 import type { DatabaseKey } from '../../replication/transactions/transaction.ts';
 
 export const maxWrittenKeys = 1000;

@@ -1,6 +1,6 @@
 /** Blocking sorted set commands, which wait until a sorted set has a member. */
 import { nullArray } from '../../redis/resp/reply.ts';
-import { sortedSetQueue } from '../../replication/transactions/wait-queues.ts';
+import { sortedSetQueue } from '../../replication/blocking/wait-queues.ts';
 import { blockingMultiPopHandler, blockingPopHandler } from '../collections/blocking.ts';
 import { withArgumentCheck } from '../collections/elements.ts';
 import { parseMultiPopRequest } from '../collections/pop-request.ts';

@@ -7,7 +7,7 @@ import { mapKey, ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { GroupedReply, nullArray, type Reply } from '../../redis/resp/reply.ts';
-import { consumerGroupQueue } from '../../replication/transactions/wait-queues.ts';
+import { consumerGroupQueue } from '../../replication/blocking/wait-queues.ts';
 import { shareRead, type UnblockErrorResolver } from '../collections/blocked-command.ts';
 import { awaitBeforeBlocking, blockingHandler } from '../collections/blocking.ts';
 import { atomicOnKeys } from '../collections/elements.ts';

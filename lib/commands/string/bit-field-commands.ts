@@ -8,7 +8,7 @@ import { maxRingStringBytes } from '../../model/strings/apply-update.ts';
 import { numberIfExact, parseInt64 } from '../../model/strings/integers.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
-import type { UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
+import type { UpdateResult } from '../../replication/operations/coordinator.ts';
 import type { Command, CommandContext, Handler } from '../core/command.ts';
 import { lookUpForWrite, lookUpString, updateKey } from '../keyspace/access.ts';
 import { firstArgumentKey } from '../metadata/command-metadata.ts';

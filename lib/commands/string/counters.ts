@@ -8,7 +8,7 @@ import { RedisError } from '../../base/errors.ts';
 import { type MaybePromise, mapResult } from '../../base/maybe-promise.ts';
 import { int64Min, parseInteger } from '../../model/strings/integers.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
-import type { UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
+import type { UpdateResult } from '../../replication/operations/coordinator.ts';
 import type { Command, CommandContext } from '../core/command.ts';
 import { updateKey } from '../keyspace/access.ts';
 import { firstArgumentKey } from '../metadata/command-metadata.ts';

@@ -10,7 +10,7 @@ import { yieldToEventLoop } from '../../base/runtime/time-slicing.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import { AggregateHeader, noReply, type Reply, ReplySequence } from '../../redis/resp/reply.ts';
 import { replyBytes } from '../../redis/resp/reply-size.ts';
-import type { MultiKeyAccess } from '../../replication/coordinator/common/coordinator.ts';
+import type { MultiKeyAccess } from '../../replication/operations/coordinator.ts';
 import type { CommandContext, Handler } from '../core/command.ts';
 import { ReplyBudget } from '../core/reply-budget.ts';
 import { bytesOrNull, countLookup, isCollection, readAny } from '../keyspace/access.ts';

@@ -9,7 +9,7 @@ import { andThen, mapResult } from '../../base/maybe-promise.ts';
 import type { Update } from '../../model/strings/update.ts';
 import { noExpireCondition } from '../../model/strings/update.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
-import type { UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
+import type { UpdateResult } from '../../replication/operations/coordinator.ts';
 import { atomicOnFirstKey } from '../collections/elements.ts';
 import type { Command, CommandContext, Handler } from '../core/command.ts';
 import {

@@ -5,7 +5,7 @@ import { RedisError } from '../../base/errors.ts';
 import { andThen, mapResult } from '../../base/maybe-promise.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import { MapReply, type Reply } from '../../redis/resp/reply.ts';
-import type { UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
+import type { UpdateResult } from '../../replication/operations/coordinator.ts';
 import type { Command, Handler } from '../core/command.ts';
 import { isCollection, lookUpAny, lookUpString, updateKey } from '../keyspace/access.ts';
 import { readEach } from '../keyspace/fan-out.ts';

@@ -4,7 +4,7 @@ import { hasCode, RedisError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { isPromise } from '../../base/maybe-promise.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
-import { CommittedEarlier } from '../../replication/coordinator/common/request-identity.ts';
+import { CommittedEarlier } from '../../replication/operations/request-identity.ts';
 import type { TransactionTraits, UnackedPop } from '../../replication/transactions/transaction.ts';
 import type { CommandContext, CommandIndex, QueuedCommand } from '../core/command.ts';
 import type { CommandDeps } from '../core/deps.ts';

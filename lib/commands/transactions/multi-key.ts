@@ -20,8 +20,8 @@ import type {
   AtomicReadResult,
   KeyValues,
   MultiKeyAccess,
-} from '../../replication/coordinator/common/coordinator.ts';
-import { NoResponseError } from '../../replication/coordinator/common/quorum-errors.ts';
+} from '../../replication/operations/coordinator.ts';
+import { NoResponseError } from '../../replication/quorum/quorum-errors.ts';
 import type {
   TransactionOptions,
   TransactionTraits,

@@ -21,11 +21,11 @@ import type { Layout } from '../../model/ring/layout.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { Hint, HintStore } from '../../storage/replica/hint-store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
-import { isPeerCorruptionError } from '../coordinator/common/damage-tracker.ts';
-import { timeoutForSize } from '../coordinator/common/deadlines.ts';
-import type { PeerCallDeps } from '../coordinator/common/deps.ts';
-import type { OperationCounts } from '../coordinator/common/operation-counts.ts';
-import { encodeCommit } from '../pipeline/commit-messages.ts';
+import { isPeerCorruptionError } from '../quorum/damage-tracker.ts';
+import { timeoutForSize } from '../messaging/deadlines.ts';
+import type { PeerCallDeps } from '../quorum/deps.ts';
+import type { OperationCounts } from '../operations/operation-counts.ts';
+import { encodeCommit } from '../replicator/commit-messages.ts';
 import { type HintBatch, readHintBatches } from './hint-batches.ts';
 import { allOwnersOf, pushRecordDurably } from './synced-push.ts';
 

@@ -26,7 +26,7 @@ import {
   type SlotInterval,
 } from '../../storage/replica/record-pages.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
-import type { PeerCallDeps } from '../coordinator/common/deps.ts';
+import type { PeerCallDeps } from '../quorum/deps.ts';
 import { allOwnersOf, pushRecordDurably } from './synced-push.ts';
 
 interface PartitionCleanupDeps extends PeerCallDeps {

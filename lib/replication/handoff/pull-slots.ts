@@ -13,7 +13,7 @@ import type { Transport } from '../../cluster/transport/transport.ts';
 import { PeerError } from '../../cluster/transport/transport.ts';
 import type { SlotInterval } from '../../storage/replica/record-pages.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
-import type { SlotHashes } from '../coordinator/common/deps.ts';
+import type { SlotHashes } from '../quorum/deps.ts';
 import {
   decodeTransferPage,
   encodeTransferRequest,

@@ -12,15 +12,15 @@ import { decodeRecord } from '../../model/causal/record-codec.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
-import { delayedMergeAccess, isPeerCorruptionError } from '../coordinator/common/damage-tracker.ts';
-import { timeoutForSize } from '../coordinator/common/deadlines.ts';
-import type { OperationSettings } from '../coordinator/common/deps.ts';
-import { headerForWrite } from '../coordinator/common/message-header.ts';
+import { delayedMergeAccess, isPeerCorruptionError } from '../quorum/damage-tracker.ts';
+import { timeoutForSize } from '../messaging/deadlines.ts';
+import type { OperationSettings } from '../quorum/deps.ts';
+import { headerForWrite } from '../messaging/message-header.ts';
 import {
   decodeReplicate,
   encodeReplicate,
   replicateFlags,
-} from '../coordinator/common/replicate-messages.ts';
+} from '../messaging/replicate-messages.ts';
 
 /** Extra timeout to allow for the owners' fsync. */
 const fsyncTimeoutMs = 5000;

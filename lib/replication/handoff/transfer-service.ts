@@ -23,7 +23,7 @@ import {
   type SlotInterval,
 } from '../../storage/replica/record-pages.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
-import type { SlotHashes } from '../coordinator/common/deps.ts';
+import type { SlotHashes } from '../quorum/deps.ts';
 import { diskUnverifiedMessage } from './node-rebuild.ts';
 import {
   decodeTransferRequest,

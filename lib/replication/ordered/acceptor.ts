@@ -3,7 +3,7 @@
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { andThen, awaitAll, Deferred, noop } from '../../base/maybe-promise.ts';
 import type { Clock } from '../../base/runtime/interfaces.ts';
-import type { SlotHashes } from '../coordinator/common/deps.ts';
+import type { SlotHashes } from '../quorum/deps.ts';
 import type { AcceptorCore, Claim, Proposal } from './acceptor-core.ts';
 import { isSuperseded } from './acceptor-core.ts';
 import type {

@@ -13,8 +13,8 @@ import { Deferred, noop } from '../../base/maybe-promise.ts';
 import type { PeerHealth } from '../../cluster/membership/peer-health.ts';
 import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import { PeerError } from '../../cluster/transport/transport.ts';
-import type { PeerCallDeps } from '../coordinator/common/deps.ts';
-import { callMember } from '../coordinator/common/outbox.ts';
+import type { PeerCallDeps } from '../quorum/deps.ts';
+import { callMember } from '../messaging/outbox.ts';
 
 const askPeriodMs = 200;
 const avoidMs = 500;

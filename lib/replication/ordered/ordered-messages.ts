@@ -24,7 +24,7 @@ import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
 import { slotCount } from '../../model/ring/slots.ts';
-import type { RequestId } from '../coordinator/common/request-identity.ts';
+import type { RequestId } from '../operations/request-identity.ts';
 import type { Claim, Proposal, Rank } from './acceptor-core.ts';
 
 export interface Prepare {

@@ -2,14 +2,14 @@
  * The contents of a proposal. It has one section, unless it was merged from several proposals.
  *
  *   section   id of the original proposal u48 | receipts (receipt-log.ts) | pops (pop-messages.ts)
- *             | transactions (pipeline/commit-messages.ts)
+ *             | transactions (replicator/commit-messages.ts)
  *
  * The last three are length-prefixed. The receipts include one for the proposal itself.
  */
 
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
-import type { RequestId } from '../coordinator/common/request-identity.ts';
+import type { RequestId } from '../operations/request-identity.ts';
 
 export interface PayloadSection {
   readonly id: number;

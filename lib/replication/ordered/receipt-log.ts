@@ -8,8 +8,8 @@
 import { ByteReader } from '../../base/byte-reader.ts';
 import type { ByteWriter } from '../../base/byte-writer.ts';
 import { copyInto, emptyBytes } from '../../base/bytes.ts';
-import type { RequestId } from '../coordinator/common/request-identity.ts';
-import { requestIdText } from '../coordinator/common/request-identity.ts';
+import type { RequestId } from '../operations/request-identity.ts';
+import { requestIdText } from '../operations/request-identity.ts';
 
 /** `omitted` means that the request was committed, but its result was not kept. */
 const kinds = ['result', 'error', 'omitted'] as const;

@@ -3,7 +3,7 @@
 import type { Clock } from '../../base/runtime/interfaces.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { CounterContext } from '../../model/causal/counter-writes.ts';
-import type { LeadershipView } from '../coordinator/common/deps.ts';
+import type { LeadershipView } from '../quorum/deps.ts';
 
 /** Returns a function that provides the context for a key's slot. */
 export function watchCounterContexts(

@@ -9,7 +9,7 @@ import type {
   Coordinator,
   DatabaseCounts,
   KeyScanPage,
-} from '../coordinator/common/coordinator.ts';
+} from '../operations/coordinator.ts';
 import type { KeyChange } from './remote-logs.ts';
 
 export interface DatabaseChanges {

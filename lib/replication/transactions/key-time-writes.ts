@@ -7,7 +7,7 @@ import { holdsCollection } from '../../model/causal/visibility.ts';
 import type { Update } from '../../model/strings/update.ts';
 import { latestStringOrder } from '../../storage/records/provisional-mark.ts';
 import type { StagedRecord } from '../../storage/replica/staged-record.ts';
-import { isBlindSet } from '../coordinator/common/update-core.ts';
+import { isBlindSet } from '../operations/update-core.ts';
 import type { KeyOwnersView } from './emptied-keys.ts';
 
 /** Returns the time that a client's update must leave, if any. Call this before the update. */

@@ -12,8 +12,8 @@ import { decodeRecord, encodeRecord } from '../../model/causal/record-codec.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import { decodeUpdate, updateBytes, writeUpdate } from '../../model/strings/update-codec.ts';
-import type { PutRequest, UpdateResult, WriteOptions } from '../coordinator/common/coordinator.ts';
-import { isBlindSet } from '../coordinator/common/update-core.ts';
+import type { PutRequest, UpdateResult, WriteOptions } from '../operations/coordinator.ts';
+import { isBlindSet } from '../operations/update-core.ts';
 import type { DatabaseKey, RemoteOperation } from './transaction.ts';
 
 /** The part of a transaction's view on which the operations run. */

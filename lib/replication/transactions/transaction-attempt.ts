@@ -6,7 +6,7 @@ import type { Fold } from '../../model/counters/folding.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { StagedRecord } from '../../storage/replica/staged-record.ts';
-import type { Coordinator } from '../coordinator/common/coordinator.ts';
+import type { Coordinator } from '../operations/coordinator.ts';
 import type { KeyElements } from './key-elements.ts';
 import type { RemoteLogs } from './remote-logs.ts';
 import { noStepCommand, type StepCache, type StepCommand } from './step-cache.ts';

@@ -5,8 +5,8 @@ import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 import type { KeyLocator, RecordKey } from '../../storage/records/record-key.ts';
 import type { StagedRecord } from '../../storage/replica/staged-record.ts';
-import type { Coordinator } from '../coordinator/common/coordinator.ts';
-import type { UpdateLimits } from '../coordinator/common/update-core.ts';
+import type { Coordinator } from '../operations/coordinator.ts';
+import type { UpdateLimits } from '../operations/update-core.ts';
 import type { KeyOwnersView } from './emptied-keys.ts';
 import type { Transaction } from './transaction.ts';
 

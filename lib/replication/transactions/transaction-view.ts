@@ -49,9 +49,9 @@ import type {
   ReadOptions,
   UpdateResult,
   WriteOptions,
-} from '../coordinator/common/coordinator.ts';
-import type { Quorum } from '../coordinator/common/quorum-policy.ts';
-import { executeFold, executePut, executeUpdate } from '../coordinator/common/update-core.ts';
+} from '../operations/coordinator.ts';
+import type { Quorum } from '../operations/quorum-policy.ts';
+import { executeFold, executePut, executeUpdate } from '../operations/update-core.ts';
 import { DatabaseView } from './database-view.ts';
 import {
   createOwnElementsTombstone,

@@ -21,9 +21,9 @@ import type {
   Coordinator,
   KeysCoordinator,
   QuorumOverrides,
-} from '../coordinator/common/coordinator.ts';
-import type { QuorumPolicy } from '../coordinator/common/quorum-policy.ts';
-import type { RequestIdentity } from '../coordinator/common/request-identity.ts';
+} from '../operations/coordinator.ts';
+import type { QuorumPolicy } from '../operations/quorum-policy.ts';
+import type { RequestIdentity } from '../operations/request-identity.ts';
 import type { KeyElements } from './key-elements.ts';
 
 export interface Transaction {
@@ -139,7 +139,7 @@ export type RunOperation = (
 ) => PlainValue;
 
 /**
- * Popped elements that have not reached the client yet (replication/transactions/unacked-pops.ts).
+ * Popped elements that have not reached the client yet (replication/pops/unacked-pops.ts).
  * Exactly one of the two methods must be called, once.
  */
 export interface UnackedPop {

@@ -3,8 +3,8 @@
 import { createReadStream, readdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { CodecError } from '../../base/byte-reader.ts';
-import { parseManifest } from '../../commands/dump/aof-manifest.ts';
-import { SourceError, SourceLink } from '../../commands/import/source-link.ts';
+import { parseManifest } from '../../commands/load/aof-manifest.ts';
+import { SourceError, SourceLink } from '../live-import/source-link.ts';
 import { connectToSource } from '../launch/source-socket.ts';
 import { type Endpoint, formatEndpoint } from './endpoint.ts';
 import { ToolError } from './errors.ts';

@@ -2,7 +2,7 @@
 
 import { mkdir } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
-import type { BackupLocation } from '../../commands/dump-files/backup-directory.ts';
+import type { BackupLocation } from '../backup/backup-directory.ts';
 import { DiskFiles, exists, syncDirectory } from '../../storage/engine/level/disk-files.ts';
 
 /** No call blocks the event loop, because the directory may be a network mount that hangs. */

@@ -14,7 +14,7 @@ import {
   type AofSupport,
   type ScratchNode,
   scratchDirectory,
-} from '../../commands/dump/aof-support.ts';
+} from '../../commands/replay/aof-support.ts';
 import { UserRegistry } from '../../commands/session/users.ts';
 import {
   type DirectoryEntry,

@@ -3,7 +3,7 @@
 import { connect, isIP, type Socket } from 'node:net';
 import { type ConnectionOptions, connect as connectTls } from 'node:tls';
 import { noop } from '../../base/maybe-promise.ts';
-import { SourceError, type SourceSocket } from '../../commands/import/source-link.ts';
+import { SourceError, type SourceSocket } from '../live-import/source-link.ts';
 
 export type SocketAddress =
   | { readonly host: string; readonly port: number }

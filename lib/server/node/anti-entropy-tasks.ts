@@ -24,12 +24,12 @@ import type { ReaperDeps, ReaperRing } from '../../replication/antientropy/reape
 import { ReaperService } from '../../replication/antientropy/reaper-service.ts';
 import { AntiEntropyScheduler } from '../../replication/antientropy/scheduler.ts';
 import { Scrubber } from '../../replication/antientropy/scrubber.ts';
-import type { DamageTracker } from '../../replication/coordinator/common/damage-tracker.ts';
-import type { QuorumReadDeps } from '../../replication/coordinator/reads/quorum-read.ts';
+import type { DamageTracker } from '../../replication/quorum/damage-tracker.ts';
+import type { QuorumReadDeps } from '../../replication/reads/quorum-read.ts';
 import {
   repairCorruptRecord,
   syncRecordWithPeer,
-} from '../../replication/coordinator/writes/record-repair.ts';
+} from '../../replication/reads/record-repair.ts';
 import { diskUnverifiedMessage } from '../../replication/handoff/node-rebuild.ts';
 import type { TransactionManager } from '../../replication/transactions/transaction.ts';
 import type { Store } from '../../storage/engine/store.ts';

@@ -5,8 +5,8 @@ import type { Topology } from '../../cluster/membership/topology.ts';
 import {
   BackupDirectory,
   type BackupLocation,
-} from '../../commands/dump-files/backup-directory.ts';
-import { BackupSchedule } from '../../commands/dump-files/backup-schedule.ts';
+} from '../backup/backup-directory.ts';
+import { BackupSchedule } from '../backup/backup-schedule.ts';
 import type { Storage } from '../../storage/engine/storage.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { Config } from '../config/config.ts';

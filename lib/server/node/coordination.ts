@@ -24,13 +24,13 @@ import type { Transport } from '../../cluster/transport/transport.ts';
 import type { Ring } from '../../commands/core/deps.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import type { MerkleTrees } from '../../replication/antientropy/merkle-trees.ts';
-import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
-import { keysInSlot, MasterSlots } from '../../replication/coordinator/master-slots.ts';
+import type { OperationCounts } from '../../replication/operations/operation-counts.ts';
+import { keysInSlot, MasterSlots } from '../../replication/scans/master-slots.ts';
 import { DataMovement } from '../../replication/handoff/data-movement.ts';
 import {
   type KnownScripts,
   ScriptExchange,
-} from '../../replication/transactions/script-exchange.ts';
+} from '../../cluster/scripts/script-exchange.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { HintStore } from '../../storage/replica/hint-store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';

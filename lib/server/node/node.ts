@@ -32,13 +32,13 @@ import type { Command } from '../../commands/core/command.ts';
 import type { CommandDeps, ProcessView } from '../../commands/core/deps.ts';
 import type { Dispatch } from '../../commands/core/dispatch.ts';
 import type { Dispatcher } from '../../commands/dispatch/dispatcher.ts';
-import type { AofSupport } from '../../commands/dump/aof-support.ts';
-import { backupChunks } from '../../commands/dump/saving.ts';
-import type { BackupLocation } from '../../commands/dump-files/backup-directory.ts';
-import type { BackupSchedule } from '../../commands/dump-files/backup-schedule.ts';
-import { SaveManager } from '../../commands/dump-files/saves.ts';
-import { ImportStore } from '../../commands/import/import-store.ts';
-import { type ConnectToSource, LiveImport } from '../../commands/import/live-import.ts';
+import type { AofSupport } from '../../commands/replay/aof-support.ts';
+import { backupChunks } from '../../commands/save/saving.ts';
+import type { BackupLocation } from '../backup/backup-directory.ts';
+import type { BackupSchedule } from '../backup/backup-schedule.ts';
+import { SaveManager } from '../../storage/dumps/saves.ts';
+import { ImportStore } from '../live-import/import-store.ts';
+import { type ConnectToSource, LiveImport } from '../live-import/live-import.ts';
 import type { LibraryNameStore } from '../../commands/script-cache/function-cache.ts';
 import type { Clients, TrafficCounters } from '../../commands/session/clients.ts';
 import type { UserRegistry } from '../../commands/session/users.ts';
@@ -49,7 +49,7 @@ import {
   saveMerkleTrees,
   type TreeFileDeps,
 } from '../../replication/antientropy/saved-trees.ts';
-import { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
+import { OperationCounts } from '../../replication/operations/operation-counts.ts';
 import { MemoryLimit } from '../../replication/eviction/memory-limit.ts';
 import type { Appendfsync } from '../../storage/engine/group-commit.ts';
 import { nodeMetadataKey } from '../../storage/engine/keys.ts';

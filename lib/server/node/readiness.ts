@@ -5,7 +5,7 @@
 import { StoreError } from '../../base/errors.ts';
 import type { Clock } from '../../base/runtime/interfaces.ts';
 import { toErrorReply } from '../../commands/protocol/errors.ts';
-import { tooFewReplicasError } from '../../replication/coordinator/common/quorum-errors.ts';
+import { tooFewReplicasError } from '../../replication/quorum/quorum-errors.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { Coordination } from './coordination.ts';
 

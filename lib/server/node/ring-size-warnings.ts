@@ -1,7 +1,7 @@
 /** Logs advice for operators about the size of the ring. */
 import type { System } from '../../base/runtime/interfaces.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
-import type { OperationSettings } from '../../replication/coordinator/common/deps.ts';
+import type { OperationSettings } from '../../replication/quorum/deps.ts';
 
 interface QuorumSizes {
   readonly n: number;

@@ -17,7 +17,7 @@
  *   o  number u48           the state of ordered commit; checksummed
  *                           (replication/ordered/acceptor-store.ts)
  *   p  number u48           an unacknowledged pop; checksummed
- *                           (replication/transactions/pop-store.ts)
+ *                           (replication/pops/pop-store.ts)
  *   e  atMs u48 | data key  cleanup index: a sibling expires at or after atMs
  *   f  atMs u48 | data key  cleanup index: the last live sibling expired at atMs
  *   g  atMs u48 | data key  cleanup index: the record was deleted at atMs

@@ -6,7 +6,7 @@ import type { CommandContext } from '../../../lib/commands/core/command.ts';
 import { Statistics } from '../../../lib/commands/diagnostics/statistics.ts';
 import { Session } from '../../../lib/commands/session/session.ts';
 import type { Reply } from '../../../lib/redis/resp/reply.ts';
-import { defaultPolicy } from '../../../lib/replication/coordinator/common/quorum-policy.ts';
+import { defaultPolicy } from '../../../lib/replication/operations/quorum-policy.ts';
 import { createLocalWaits } from '../../support/local-waits.ts';
 import { ManualTime } from '../../support/manual-time.ts';
 

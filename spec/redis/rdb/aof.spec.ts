@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
-import { parseManifest } from '../../../lib/commands/dump/aof-manifest.ts';
+import { parseManifest } from '../../../lib/commands/load/aof-manifest.ts';
 import { AofReader } from '../../../lib/redis/rdb/aof-reader.ts';
 import { DumpFileReader } from '../../../lib/redis/rdb/dump-file.ts';
 import { encodeRequest } from '../../support/raw-client.ts';

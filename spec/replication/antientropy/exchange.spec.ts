@@ -11,10 +11,10 @@ import { LeafReader } from '../../../lib/replication/antientropy/leaf-reader.ts'
 import {
   repairCorruptRecord,
   syncRecordWithPeer,
-} from '../../../lib/replication/coordinator/writes/record-repair.ts';
+} from '../../../lib/replication/reads/record-repair.ts';
 import { elementRecordKey, type RecordKey } from '../../../lib/storage/records/record-key.ts';
 import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
-import { nodeIdOf, ReplicationHarness } from '../coordinator/replication-harness.ts';
+import { nodeIdOf, ReplicationHarness } from '../replication-harness.ts';
 
 const partitions = 16;
 const all = Array.from({ length: partitions }, (_, at) => at);

@@ -6,7 +6,7 @@ import type { RecordKey } from '../../../lib/storage/records/record-key.ts';
 import type { HintKind } from '../../../lib/storage/records/record-state.ts';
 import { smallRecord } from '../../model/causal/arbitraries.ts';
 import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
-import { joinChange, nodeIdOf, ReplicationHarness } from '../coordinator/replication-harness.ts';
+import { joinChange, nodeIdOf, ReplicationHarness } from '../replication-harness.ts';
 
 const recordKeys = Array.from({ length: 30 }, (_, index) => recordKeyOf(`k${index}`, index % 3));
 const records = fc.sample(

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
-import { joinChange, nodeIdOf, ReplicationHarness } from '../coordinator/replication-harness.ts';
+import { joinChange, nodeIdOf, ReplicationHarness } from '../replication-harness.ts';
 import { executeOn } from '../pipeline/pipeline-harness.ts';
 
 describe('writes while nodes are joining', () => {

@@ -5,7 +5,7 @@ import { mergeRecords, type Record } from '../../../lib/model/causal/record.ts';
 import type { RecordKey } from '../../../lib/storage/records/record-key.ts';
 import { smallRecord } from '../../model/causal/arbitraries.ts';
 import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
-import { joinChange, nodeIdOf, ReplicationHarness } from '../coordinator/replication-harness.ts';
+import { joinChange, nodeIdOf, ReplicationHarness } from '../replication-harness.ts';
 
 const nonEmptyRecord = smallRecord().filter(({ vv }) => vv.length > 0);
 const [value] = fc.sample(

@@ -10,7 +10,7 @@ import {
   nodeIdOf,
   ReplicationHarness,
   type ReplicationTestNode,
-} from '../coordinator/replication-harness.ts';
+} from '../replication-harness.ts';
 
 const nonEmptyRecord = smallRecord().filter(({ vv }) => vv.length > 0);
 const recordKeys = Array.from({ length: 40 }, (_, index) => recordKeyOf(`k${index}`, index % 3));

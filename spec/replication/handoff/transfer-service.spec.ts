@@ -14,7 +14,7 @@ import {
 } from '../../../lib/replication/handoff/transfer-messages.ts';
 import { anyRecord, anyTimestamp, smallRecord } from '../../model/causal/arbitraries.ts';
 import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
-import { joinChange, nodeIdOf, ReplicationHarness } from '../coordinator/replication-harness.ts';
+import { joinChange, nodeIdOf, ReplicationHarness } from '../replication-harness.ts';
 
 const anyRecordKey = fc.tuple(fc.string(), fc.nat(2)).map(([name, db]) => recordKeyOf(name, db));
 

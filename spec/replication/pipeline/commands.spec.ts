@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { Throttle } from '../../../lib/replication/coordinator/common/throttle.ts';
+import { Throttle } from '../../../lib/replication/pipeline/admit/throttle.ts';
 import { SimRing } from '../../sim/sim-ring.ts';
 
 const writes = [

@@ -4,12 +4,12 @@ import { RedisError } from '../../../lib/base/errors.ts';
 import { Deferred, noop } from '../../../lib/base/maybe-promise.ts';
 import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
 import { decodeReply } from '../../../lib/redis/resp/reply-codec.ts';
-import { maxMessageBytes } from '../../../lib/replication/coordinator/common/outbox.ts';
+import { maxMessageBytes } from '../../../lib/replication/messaging/outbox.ts';
 import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
 import {
   ReplicationHarness,
   type ReplicationTestNode,
-} from '../coordinator/replication-harness.ts';
+} from '../replication-harness.ts';
 import {
   countHandled,
   executeOn,

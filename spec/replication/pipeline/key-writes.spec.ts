@@ -3,7 +3,7 @@ import { timestampFromMs } from '../../../lib/model/causal/hybrid-clock.ts';
 import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
 import { winningSibling } from '../../../lib/model/causal/visibility.ts';
 import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
-import { ReplicationHarness } from '../coordinator/replication-harness.ts';
+import { ReplicationHarness } from '../replication-harness.ts';
 import { executeOn, ownersOf, setTo } from './pipeline-harness.ts';
 
 function written(text: string): Record {

@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import { RedisError } from '../../../lib/base/errors.ts';
 import type { MaybePromise } from '../../../lib/base/maybe-promise.ts';
 import { siblingKind } from '../../../lib/model/causal/record.ts';
-import { keyLockId } from '../../../lib/replication/pipeline/lock-table.ts';
+import { keyLockId } from '../../../lib/replication/locks/lock-table.ts';
 import type { Transaction } from '../../../lib/replication/transactions/transaction.ts';
 import { ReplicaHarness } from '../../storage/replica/replica-harness.ts';
 import { LocalTransactionHarness, locator } from '../transactions/local-harness.ts';

@@ -2,14 +2,14 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
 import { encodeRecord } from '../../../lib/model/causal/record-codec.ts';
-import { quorumPolicy } from '../../../lib/replication/coordinator/common/quorum-policy.ts';
-import { decodeCommits, encodeCommit } from '../../../lib/replication/pipeline/commit-messages.ts';
-import type { ForwardedKeyWrite } from '../../../lib/replication/pipeline/forward-messages.ts';
+import { quorumPolicy } from '../../../lib/replication/operations/quorum-policy.ts';
+import { decodeCommits, encodeCommit } from '../../../lib/replication/replicator/commit-messages.ts';
+import type { ForwardedKeyWrite } from '../../../lib/replication/pipeline/requests/forward-messages.ts';
 import {
   decodeForwardedRequests,
   decodeUpdateResult,
   encodeUpdateResult,
-} from '../../../lib/replication/pipeline/forward-messages.ts';
+} from '../../../lib/replication/pipeline/requests/forward-messages.ts';
 import { anyRecord, anyTimestamp, anyVector } from '../../model/causal/arbitraries.ts';
 import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
 import { encodeForwardedRequests, increment, rowOf, setTo } from './pipeline-harness.ts';

@@ -9,22 +9,22 @@ import type { PeerRequest } from '../../../lib/cluster/transport/transport.ts';
 import type { Record } from '../../../lib/model/causal/record.ts';
 import { winningSibling } from '../../../lib/model/causal/visibility.ts';
 import type { Update } from '../../../lib/model/strings/update.ts';
-import type { UpdateResult } from '../../../lib/replication/coordinator/common/coordinator.ts';
-import { defaultPolicy } from '../../../lib/replication/coordinator/common/quorum-policy.ts';
+import type { UpdateResult } from '../../../lib/replication/operations/coordinator.ts';
+import { defaultPolicy } from '../../../lib/replication/operations/quorum-policy.ts';
 import type {
   ForwardedKeyRequest,
   ForwardedRequest,
-} from '../../../lib/replication/pipeline/forward-messages.ts';
+} from '../../../lib/replication/pipeline/requests/forward-messages.ts';
 import {
   decodeUpdateResult,
   readForwardedResult,
   writeForwardedCommands,
   writeForwardedKeyRequest,
-} from '../../../lib/replication/pipeline/forward-messages.ts';
+} from '../../../lib/replication/pipeline/requests/forward-messages.ts';
 import {
   encodeLeaseId,
   encodeLeaseRequest,
-} from '../../../lib/replication/pipeline/lease-messages.ts';
+} from '../../../lib/replication/locks/lease-messages.ts';
 import { noActors } from '../../../lib/storage/records/actor-allocator.ts';
 import type { RecordKey } from '../../../lib/storage/records/record-key.ts';
 import { liveRecordStatus } from '../../../lib/storage/records/record-state.ts';
@@ -34,7 +34,7 @@ import {
   nodeIdOf,
   type ReplicationHarness,
   type ReplicationTestNode,
-} from '../coordinator/replication-harness.ts';
+} from '../replication-harness.ts';
 
 export const increment: Update = { kind: 'increment', by: 1n };
 

@@ -2,12 +2,12 @@ import { expect } from 'chai';
 import { Deferred, noop } from '../../../lib/base/maybe-promise.ts';
 import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
 import type { Update } from '../../../lib/model/strings/update.ts';
-import { decodeCommits } from '../../../lib/replication/pipeline/commit-messages.ts';
+import { decodeCommits } from '../../../lib/replication/replicator/commit-messages.ts';
 import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
 import {
   ReplicationHarness,
   type ReplicationTestNode,
-} from '../coordinator/replication-harness.ts';
+} from '../replication-harness.ts';
 import {
   executeOn,
   holdKey,

@@ -9,7 +9,7 @@ import { siblingKind } from '../../../lib/model/causal/record.ts';
 import { ChunkWriter } from '../../../lib/model/collections/chunks.ts';
 import { Elements } from '../../../lib/model/collections/elements.ts';
 import type { VisibleValue } from '../../../lib/model/strings/update.ts';
-import type { UpdateResult } from '../../../lib/replication/coordinator/common/coordinator.ts';
+import type { UpdateResult } from '../../../lib/replication/operations/coordinator.ts';
 import type { Transaction } from '../../../lib/replication/transactions/transaction.ts';
 import { elementKinds } from '../../../lib/storage/engine/element-keys.ts';
 import { dataRange } from '../../../lib/storage/engine/keys.ts';

@@ -7,8 +7,8 @@ import {
   decodeElementsPage,
   encodeElementsRequest,
   firstElementCursor,
-} from '../../../lib/replication/coordinator/reads/element-messages.ts';
-import { ElementService } from '../../../lib/replication/coordinator/reads/element-service.ts';
+} from '../../../lib/replication/reads/element-messages.ts';
+import { ElementService } from '../../../lib/replication/reads/element-service.ts';
 import { FlushTimestamps } from '../../../lib/storage/records/flush-timestamps.ts';
 import { elementRecordKey } from '../../../lib/storage/records/record-key.ts';
 import { Sweeper } from '../../../lib/storage/replica/sweeper.ts';

@@ -16,12 +16,12 @@ export const brokenBuilds: readonly Mutant[] = [
     why: 'a write is acknowledged as soon as one node has it',
     edits: [
       {
-        file: 'lib/replication/coordinator/common/write-quorum-tracker.ts',
+        file: 'lib/replication/quorum/write-quorum-tracker.ts',
         find: 'this.#w = w;',
         replace: 'this.#w = Math.min(1, w);',
       },
       {
-        file: 'lib/replication/pipeline/quorum-commit.ts',
+        file: 'lib/replication/pipeline/commit/quorum-commit.ts',
         find: 'Math.min(this.#w, this.#owners.length)',
         replace: 'Math.min(1, this.#w)',
       },

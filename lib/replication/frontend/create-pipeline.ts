@@ -1,0 +1,83 @@
+/** Builds a node's write pipeline from its components. */
+
+import { assert } from '../../base/assert.ts';
+import { NotCoordinator } from '../../base/errors.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
+import { msToClockTicks } from '../../model/causal/hybrid-clock.ts';
+import type { Coordinator } from '../operations/coordinator.ts';
+import { RequestBatcher } from '../messaging/request-batcher.ts';
+import type { ReplicationComponents } from './ring-reader.ts';
+import type { Consensus } from '../ordered/consensus.ts';
+import { SlotHoldings } from '../ordered/slot-holdings.ts';
+import type { UnackedPops } from '../pops/unacked-pops.ts';
+import type { DirectCommitDeps } from '../pipeline/commit/direct-commit.ts';
+import { DirectCommit } from '../pipeline/commit/direct-commit.ts';
+import { KeyRequest } from '../pipeline/requests/key-request.ts';
+import { LeaseClient } from '../locks/leases.ts';
+import { LocalCommit } from '../pipeline/commit/local-commit.ts';
+import { LockTable } from '../locks/lock-table.ts';
+import { createRingBackend, createSingleNodeBackend } from './node-transactions.ts';
+import { OrderedCommit } from '../pipeline/commit/ordered-commit.ts';
+import { PendingCommits } from '../quorum/pending-commits.ts';
+import type { PipelineDeps } from '../pipeline/pipeline.ts';
+import { WritePipeline } from '../pipeline/pipeline.ts';
+import { RequestChain } from '../pipeline/claim/request-chain.ts';
+
+export interface PipelineComponents
+  extends Pick<PipelineDeps, 'forwarder' | 'locks' | 'quorum' | 'isSingleNode' | 'holdsOnlyCopy'> {
+  /** Runs the operations that a transaction cannot run on its own records. */
+  readonly outside: Coordinator;
+  readonly unackedPops: Pick<
+    UnackedPops,
+    'create' | 'holdsPopOf' | 'trackCreated' | 'trackLocal' | 'trackCoordinated'
+  >;
+  readonly consensus: Consensus;
+}
+
+export function createPipeline(
+  node: ReplicationComponents,
+  components: PipelineComponents,
+): WritePipeline {
+  const { counts, expiries, replica } = node;
+  const secondRound: DirectCommitDeps['secondRound'] = (request, recordKey, record, others) => {
+    const [first] = record.siblings;
+    assert(first !== undefined, 'a plain write must have a value');
+    counts.secondRounds += 1;
+    const unseen = others.map((other) => replica.prunedActors.strip(recordKey, other));
+    const maxSkew = msToClockTicks(expiries.skewMs());
+    const write = { op: 'second-round', first, unseen, maxSkew } as const;
+    const next = new KeyRequest('internal', recordKey, write, request.w);
+    // A member that is acquiring leadership waits for the first round before it grants any lease.
+    next.skipsLease = true;
+    next.policy = request.policy;
+    next.deadlineMs = request.deadlineMs;
+    if (node.leadership.stalledSince(request.arrivedAtMs)) throw new NotCoordinator();
+    return pipeline.submit(next);
+  };
+  const deps = {
+    ...node,
+    ...components,
+    commitMessages: new RequestBatcher(node, peerKinds.commit),
+    pendingCommits: new PendingCommits(),
+    chain: new RequestChain(),
+    claimed: new LockTable(),
+    holdings: new SlotHoldings(components.consensus.proposer),
+    records: replica.staging,
+    secondRound,
+  };
+  const direct = new DirectCommit(deps);
+  const pipeline: WritePipeline = new WritePipeline({
+    ...deps,
+    leases: new LeaseClient(deps, components.locks),
+    backends: {
+      singleNode: createSingleNodeBackend(node, components.outside),
+      ring: createRingBackend(node, components.outside, components.unackedPops),
+    },
+    commits: {
+      singleNode: new LocalCommit(deps),
+      ring: direct,
+      ordered: new OrderedCommit(deps, direct),
+    },
+  });
+  return pipeline;
+}

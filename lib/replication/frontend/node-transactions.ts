@@ -1,0 +1,157 @@
+/** The `TransactionManager` that commands use, and the services available inside a transaction. */
+
+import type { MaybePromise } from '../../base/maybe-promise.ts';
+import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import { majorityOf } from '../../cluster/membership/paxos.ts';
+import { singleNodeCounters } from '../../model/causal/counter-writes.ts';
+import { slotOf } from '../../model/ring/slots.ts';
+import type { KeyLocator } from '../../storage/records/record-key.ts';
+import type {
+  Coordinator,
+  KeysCoordinator,
+  QuorumOverrides,
+} from '../operations/coordinator.ts';
+import type { OperationSettings } from '../quorum/deps.ts';
+import { defaultPolicy } from '../operations/quorum-policy.ts';
+import { chooseFlushTimestamp } from '../replicator/ring-flush.ts';
+import type { ReplicationComponents } from './ring-reader.ts';
+import { watchCounterContexts } from '../transactions/counter-contexts.ts';
+import type { KeyOwnersView } from '../transactions/emptied-keys.ts';
+import type {
+  DatabaseKey,
+  Transaction,
+  TransactionManager,
+  TransactionOptions,
+} from '../transactions/transaction.ts';
+import type { TransactionBackend } from '../transactions/transaction-backend.ts';
+import type { UnackedPops } from '../pops/unacked-pops.ts';
+import type { WritePipeline } from '../pipeline/pipeline.ts';
+import { sloppyFallbacks } from '../pipeline/requests/sloppy-quorum.ts';
+import { TransactionRequest } from '../pipeline/requests/transaction-request.ts';
+import { canSpanGroups, chooseExecutor, haveQuorums } from '../pipeline/route/transaction-routing.ts';
+import { distinctSlots } from '../pipeline/requests/write-request.ts';
+
+export interface NodeTransactionsDeps {
+  readonly locator: KeyLocator;
+  readonly ring: RingView;
+  readonly settings: () => OperationSettings;
+  isSingleNode(): boolean;
+}
+
+export class NodeTransactions implements TransactionManager {
+  readonly #deps: NodeTransactionsDeps;
+  readonly #pipeline: Pick<WritePipeline, 'submit'>;
+
+  constructor(deps: NodeTransactionsDeps, pipeline: Pick<WritePipeline, 'submit'>) {
+    this.#deps = deps;
+    this.#pipeline = pipeline;
+  }
+
+  run<T>(
+    options: TransactionOptions<T>,
+    body: (txn: Transaction) => T,
+    policy = defaultPolicy,
+  ): MaybePromise<T> {
+    const request = new TransactionRequest(this.#deps.locator, options, body);
+    request.policy = policy;
+    return this.#pipeline.submit(request);
+  }
+
+  nodeFor(db: number, keys: readonly Buffer[], policy = defaultPolicy): KeysCoordinator {
+    const { locator, ring } = this.#deps;
+    if (this.#deps.isSingleNode()) return 'here';
+    const recordKeys = keys.map((key) => locator.locate(db, key));
+    const member =
+      chooseExecutor(this.#deps, distinctSlots(recordKeys), recordKeys, undefined) ??
+      (canSpanGroups(this.#deps, { recordKeys, r: undefined, w: undefined })
+        ? ring.self
+        : undefined) ??
+      sloppyFallbacks(this.#deps, { policy, recordKeys })[0];
+    if (member === undefined) return 'cross-shard';
+    return member === ring.self ? 'here' : { peer: ring.idOf(member) };
+  }
+
+  haveQuorums(db: number, keys: readonly Buffer[], { r, w }: QuorumOverrides): boolean {
+    const recordKeys = keys.map((key) => this.#deps.locator.locate(db, key));
+    return haveQuorums(this.#deps, { recordKeys, r, w });
+  }
+
+  haveCommonOwner(keys: readonly DatabaseKey[]): boolean {
+    const { ring } = this.#deps;
+    const ownerLists = keys.map(({ key }) => ring.ownersOf(slotOf(key)));
+    return ring.active.some((member) => ownerLists.every((owners) => owners.includes(member)));
+  }
+
+  mayRunHere(_db: number, keys: readonly Buffer[]): boolean {
+    return keys.every((key) => this.#deps.ring.isOwner(slotOf(key)));
+  }
+}
+
+type BackendDeps = Pick<ReplicationComponents, 'locator' | 'replica' | 'settings' | 'system'>;
+
+export function createSingleNodeBackend(
+  deps: BackendDeps,
+  outside: Coordinator,
+): TransactionBackend {
+  const { locator, replica, settings, system } = deps;
+  return {
+    outside,
+    locator,
+    limits: () => settings().limits,
+    counterContext: () => singleNodeCounters,
+    issueFlushTimestamp: () => replica.dotSource.clock.tick(system.clock.wallMs()),
+  };
+}
+
+export function createRingBackend(
+  deps: ReplicationComponents,
+  outside: Coordinator,
+  unackedPops: Pick<UnackedPops, 'holdsPopOf'>,
+): TransactionBackend {
+  const { leadership, locator, replica, ring, settings, system } = deps;
+  return {
+    outside,
+    locator,
+    limits: () => settings().limits,
+    counterContext: watchCounterContexts(ring, leadership, system.clock),
+    // The timestamp must be above every member's, and above any write that was read.
+    issueFlushTimestamp: (txn, dbs, read) => {
+      const newest = txn.once(() => chooseFlushTimestamp(deps, dbs));
+      const { clock } = replica.dotSource;
+      for (const { vv } of read) replica.peerTimestamps.observe(vv);
+      clock.advanceTo(Math.max(newest, deps.newestTimestamp()));
+      return clock.tick(system.clock.wallMs());
+    },
+    heartbeat: (steps) => leadership.heartbeat(steps),
+    withoutTrimmedActors: (key, context) => replica.prunedActors.stripFromContext(key, context),
+    owners: createOwnersView(deps, unackedPops),
+  };
+}
+
+function createOwnersView(
+  { replica, ring, settings, sloppyWrites }: ReplicationComponents,
+  unackedPops: Pick<UnackedPops, 'holdsPopOf'>,
+): KeyOwnersView {
+  const countDown = (members: readonly number[]): number => members.length - ring.countUp(members);
+  return {
+    ownActor: () => replica.actors.epoch,
+    areAllUp: ({ slot }) => countDown(ring.ownersOf(slot)) === 0,
+    areUpgraded: () => ring.allSupport('version-0.4'),
+    quorumsOverlap: ({ db, slot }) => {
+      const { r, w } = settings().quorum(db);
+      const owners = ring.ownersOf(slot);
+      return ring.countUp(owners) >= r && r + w > owners.length;
+    },
+    mayMissWrites: ({ db, slot }) => {
+      const down = countDown(ring.ownersOf(slot));
+      if (down > 0 && down >= Math.min(settings().quorum(db).w, majorityOf(ring.n))) return true;
+      return !ring.isOwner(slot);
+    },
+    areSloppyWritesPending: () => sloppyWrites.areUndelivered,
+    mayMissSloppyWrites: ({ slot }) =>
+      sloppyWrites.areUndelivered ||
+      (countDown(ring.active) > 0 && ring.fallbacksOf(slot).length > 0),
+    holdsPop: (recordKey) => unackedPops.holdsPopOf(recordKey),
+    reconcile: (recordKey) => replica.elements.markInconsistent(recordKey),
+  };
+}

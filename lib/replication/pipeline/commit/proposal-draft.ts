@@ -1,0 +1,150 @@
+/** Encodes batches as a proposal, and stores the proposals of other nodes. */
+
+import { mapDefined } from '../../../base/arrays.ts';
+import { ByteReader } from '../../../base/byte-reader.ts';
+import { ByteWriter } from '../../../base/byte-writer.ts';
+import { emptyBytes } from '../../../base/bytes.ts';
+import { RedisError } from '../../../base/errors.ts';
+import type { MaybePromise } from '../../../base/maybe-promise.ts';
+import type { System } from '../../../base/runtime/interfaces.ts';
+import type { RingView } from '../../../cluster/leadership/ring-view.ts';
+import { refusalText } from '../../../cluster/transport/transport.ts';
+import type { RecordKey } from '../../../storage/records/record-key.ts';
+import type { StagedRow } from '../../../storage/replica/record-store.ts';
+import type { Replica } from '../../../storage/replica/replica.ts';
+import { transferMs } from '../../messaging/deadlines.ts';
+import { maxMessageBytes } from '../../messaging/outbox.ts';
+import type { Claim, Proposal } from '../../ordered/acceptor-core.ts';
+import type { OwnerSets } from '../../ordered/election-core.ts';
+import type { PayloadSection } from '../../ordered/payload.ts';
+import { encodePayload, proposalReceiptId } from '../../ordered/payload.ts';
+import { maxReceiptBytes, writeReceipt } from '../../ordered/receipt-log.ts';
+import { encodePop, readPop } from '../../pops/pop-messages.ts';
+import type { UnackedPop } from '../../transactions/transaction.ts';
+import { commitStatus, decodeCommits, encodeCommit } from '../../replicator/commit-messages.ts';
+import type { CommitServiceDeps } from '../../replicator/commit-service.ts';
+import { storeTransactions } from '../../replicator/commit-service.ts';
+import { ErrorResult } from '../execute/execution.ts';
+import type { OrderedBatch } from './ordered-batch.ts';
+import type { WriteRequest } from '../requests/write-request.ts';
+
+interface DraftDeps {
+  readonly replica: Replica;
+  readonly ring: RingView;
+  readonly system: System;
+}
+
+const header = { layout: 0, leaseId: 0, pop: undefined, reportsUnseen: false };
+
+export class ProposalDraft implements Claim {
+  readonly voters: OwnerSets;
+  /** The number of owners that must apply the proposal, or 0 if its batches have only read. */
+  readonly w: number;
+  readonly layout: number;
+  readonly slots: number[] = [];
+  readonly ballots: number[] = [];
+  readonly batches: OrderedBatch[] = [];
+  readonly rows: StagedRow[] = [];
+  bytes = 0;
+  readonly #deps: DraftDeps;
+
+  constructor(deps: DraftDeps, voters: OwnerSets, w: number) {
+    this.#deps = deps;
+    this.voters = voters;
+    this.w = w;
+    this.layout = deps.ring.version;
+  }
+
+  add(ordered: OrderedBatch): void {
+    const { claim, rows } = ordered;
+    this.batches.push(ordered);
+    for (const slot of claim.slots) this.slots.push(slot);
+    for (const ballot of claim.ballots) this.ballots.push(ballot);
+    for (const staged of rows) {
+      this.rows.push(staged);
+      this.bytes += staged.recordKey.storageKey.length + staged.row.length;
+    }
+  }
+
+  finish(): Proposal {
+    const { replica, system } = this.#deps;
+    const { layout, slots, ballots, batches, bytes } = this;
+    const id = system.random.u48();
+    const receipts = new ByteWriter(32 * (1 + batches.length));
+    const transactions = new ByteWriter(bytes + 16 * batches.length);
+    const hiddenSlots: number[] = [];
+    const allPops: Buffer[] = [];
+    writeReceipt(receipts, proposalReceiptId(id), 'omitted', emptyBytes);
+    for (const { batch, claim, executions, pops, rows } of batches) {
+      if (rows.length > 0)
+        transactions.bytes(encodeCommit(header, rows, replica.flushed, replica.rows.heartbeat));
+      // A read's write-back covers only one key, and only the owners in one layout.
+      if ((rows.length > 1 && batch.recordKeys.length > 1) || this.voters.length > 1)
+        for (const slot of claim.slots) hiddenSlots.push(slot);
+      if (pops !== undefined) for (const pop of pops) allPops.push(encodePop(pop));
+      for (const executed of executions) {
+        for (const { request, value } of executed.results()) {
+          addReceipt(receipts, request, value, executed.pop);
+          if (bytes > maxMessageBytes + request.valueBytes)
+            request.extendDeadline(transferMs(bytes));
+        }
+      }
+    }
+    const pops = allPops.length === 0 ? emptyBytes : Buffer.concat(allPops);
+    const payload = encodePayload({
+      id,
+      receipts: receipts.finish(),
+      pops,
+      transactions: transactions.finish(),
+    });
+    return { layout, slots, ballots, id, hiddenSlots, payload };
+  }
+}
+
+function addReceipt(
+  writer: ByteWriter,
+  request: WriteRequest,
+  value: unknown,
+  pop: UnackedPop | undefined,
+): void {
+  const { identity } = request;
+  if (identity === undefined || request.isReadOnly) return;
+  const isError = value instanceof ErrorResult;
+  const bytes = isError
+    ? Buffer.from(refusalText(value.error) ?? 'ERR the request failed')
+    : request.encodeResult(value, pop);
+  if (bytes !== undefined && bytes.length <= maxReceiptBytes)
+    writeReceipt(writer, identity, isError ? 'error' : 'result', bytes);
+  else writeReceipt(writer, identity, 'omitted', emptyBytes);
+}
+
+/** Stores the records of a chosen proposal that this node owns. See `AcceptorDeps.apply`. */
+export function applySection(
+  deps: CommitServiceDeps,
+  section: PayloadSection,
+  executor: number | undefined,
+): MaybePromise<void> {
+  const { replica, ring, unackedPops } = deps;
+  const isOwned = ({ recordKey }: { readonly recordKey: RecordKey }): boolean =>
+    ring.isOwner(recordKey.slot);
+  const transactions = mapDefined(
+    decodeCommits(section.transactions, replica.rows.heartbeat),
+    (decoded) => {
+      const records = decoded.records.every(isOwned)
+        ? decoded.records
+        : decoded.records.filter(isOwned);
+      if (records.length === 0) return undefined;
+      return { layout: ring.version, leaseId: 0, pop: undefined, reportsUnseen: false, records };
+    },
+  );
+  return storeTransactions(deps, ring.idOf(executor ?? ring.self), transactions, false).then(
+    (statuses) => {
+      if (statuses.includes(commitStatus.refused))
+        throw new RedisError('MISCONF this node cannot store the records');
+      for (const reader = new ByteReader('a pop', section.pops); !reader.isAtEnd; ) {
+        const { number, popped } = readPop(reader);
+        if (popped.slice(0, 1).some(isOwned)) unackedPops.trackReplicated(number, popped);
+      }
+    },
+  );
+}

@@ -1,0 +1,106 @@
+/**
+ * Wire format of the messages about unacknowledged pops (unacked-pops.ts).
+ *
+ *   receipt         pop id u48 | storage key of one of the popped keys
+ *   ackPops         pop id u48, repeated
+ *   relayPopAcks    node id of the owner (20) | ackPops
+ *   pop             pop id u48 | length-prefixed popped
+ *   popped          for each key: storage key | u8 kind | varint count | (name, value) pairs
+ *
+ * Storage keys, names and values are length-prefixed.
+ */
+
+import { ByteReader } from '../../base/byte-reader.ts';
+import { ByteWriter } from '../../base/byte-writer.ts';
+import { fromMapKey, mapKey } from '../../base/bytes.ts';
+import { nodeIdBytes } from '../../cluster/membership/identity.ts';
+import { elementKindOf, elementKinds } from '../../storage/engine/element-keys.ts';
+import { type RecordKey, readRecordKey } from '../../storage/records/record-key.ts';
+import type { PoppedElements } from '../transactions/key-elements.ts';
+
+const initialBufferBytes = 256;
+const receiptBytes = 64;
+const numberBytes = 6;
+
+export function encodePopReceipt(number: number, { storageKey }: RecordKey): Buffer {
+  return new ByteWriter(receiptBytes).u48(number).lengthPrefixed(storageKey).finish();
+}
+
+export function decodePopReceipt(receipt: Buffer): {
+  readonly number: number;
+  readonly recordKey: RecordKey;
+} {
+  const reader = new ByteReader('a pop receipt', receipt);
+  return { number: reader.u48(), recordKey: readRecordKey(reader) };
+}
+
+export function encodePopAcks(numbers: readonly number[]): Buffer {
+  const writer = new ByteWriter(numberBytes * numbers.length);
+  for (const number of numbers) writer.u48(number);
+  return writer.finish();
+}
+
+export function decodePopAcks(body: Buffer): readonly number[] {
+  const reader = new ByteReader('a pop acknowledgement', body);
+  const numbers: number[] = [];
+  while (!reader.isAtEnd) numbers.push(reader.u48());
+  return numbers;
+}
+
+export interface RelayedPopAcks {
+  readonly owner: Buffer;
+  readonly numbers: readonly number[];
+}
+
+export function encodeRelayedPopAcks({ owner, numbers }: RelayedPopAcks): Buffer {
+  return Buffer.concat([owner, encodePopAcks(numbers)]);
+}
+
+export function decodeRelayedPopAcks(body: Buffer): RelayedPopAcks {
+  const owner = new ByteReader('a relayed pop acknowledgement', body).bytes(nodeIdBytes);
+  return { owner, numbers: decodePopAcks(body.subarray(nodeIdBytes)) };
+}
+
+/** The elements that one transaction popped, and the id of that pop. */
+export interface PopEntry {
+  readonly number: number;
+  readonly popped: readonly PoppedElements[];
+}
+
+export function encodePoppedElements(popped: readonly PoppedElements[]): Buffer {
+  const writer = new ByteWriter(initialBufferBytes);
+  for (const { recordKey, kind, elements } of popped) {
+    writer.lengthPrefixed(recordKey.storageKey).byte(elementKinds[kind]).varint(elements.length);
+    for (const { name, value } of elements)
+      writer.lengthPrefixed(fromMapKey(name)).lengthPrefixed(fromMapKey(value));
+  }
+  return writer.finish();
+}
+
+export function decodePoppedElements(bytes: Buffer): readonly PoppedElements[] {
+  const reader = new ByteReader('a list of popped elements', bytes);
+  const text = (): string => mapKey(reader.bytes(reader.varint()));
+  const all: PoppedElements[] = [];
+  while (!reader.isAtEnd) {
+    const recordKey = readRecordKey(reader);
+    const kind = elementKindOf(reader.byte());
+    if (kind === undefined) throw reader.error('has an unknown element type');
+    const count = reader.varint();
+    reader.ensureAvailable(count);
+    const elements = Array.from({ length: count }, () => ({ name: text(), value: text() }));
+    all.push({ recordKey, kind, elements });
+  }
+  return all;
+}
+
+export function encodePop({ number, popped }: PopEntry): Buffer {
+  const elements = encodePoppedElements(popped);
+  return new ByteWriter(2 * numberBytes + elements.length)
+    .u48(number)
+    .lengthPrefixed(elements)
+    .finish();
+}
+
+export function readPop(reader: ByteReader): PopEntry {
+  return { number: reader.u48(), popped: decodePoppedElements(reader.bytes(reader.varint())) };
+}

@@ -1,0 +1,34 @@
+/**
+ * Lists the members that may coordinate a key, in order of preference. All nodes choose the same
+ * first member, so a key's writes execute on one node, in one order.
+ *
+ * Routes follow the oldest active layout, which all members retire at nearly the same time. A
+ * suspect owner remains a candidate until it is marked down. Otherwise, nodes that disagree about a
+ * brief silence would send writes to different owners.
+ */
+
+import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import type { RecordKey } from '../../storage/records/record-key.ts';
+
+/**
+ * Returns the candidate coordinators of a read-modify-write, best first. Only owners qualify, since
+ * only they have the current value.
+ */
+export function ownerRoutes(
+  { ring }: { readonly ring: RingView },
+  { slot }: Pick<RecordKey, 'slot'>,
+): readonly number[] {
+  const owners = ring.coordinatorsOf(slot).filter((member) => ring.acceptsWrites(member));
+  const acting = owners.filter((owner) => ring.isCoordinating(owner));
+  return acting.length === owners.length
+    ? owners
+    : [...acting, ...owners.filter((owner) => !acting.includes(owner))];
+}
+
+/** Returns the fallbacks that may execute a write in place of the owners, best first. */
+export function fallbackRoutes(
+  { ring }: { readonly ring: RingView },
+  { slot }: Pick<RecordKey, 'slot'>,
+): readonly number[] {
+  return ring.fallbacksOf(slot).filter((member) => ring.acceptsWrites(member));
+}

@@ -1,0 +1,221 @@
+/**
+ * Reads several keys with the same owners atomically and without locks (rule: atomic multi-key
+ * reads). There are two ways to prove that the values existed together:
+ *
+ * - Enough owners hold the same versions, each having read all the keys in one tick. This takes one
+ *   round trip, but requires cached records.
+ * - Two consecutive quorum reads of every key return the same versions. Any transaction that the
+ *   first saw in part had reached enough owners for the second to see all of it.
+ */
+
+import type { ByteReader } from '../../base/byte-reader.ts';
+import type { ByteWriter } from '../../base/byte-writer.ts';
+import { emptyBytes, sameBytes } from '../../base/bytes.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
+import { andThen, awaitAll, Deferred, isPromise } from '../../base/maybe-promise.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
+import type { Record } from '../../model/causal/record.ts';
+import {
+  decodeRecord,
+  encodeCausalState,
+  recordBytes,
+} from '../../model/causal/record-codec.ts';
+import { withoutFlushed } from '../../model/causal/visibility.ts';
+import type { VisibleValue } from '../../model/strings/update.ts';
+import { distinctKeys, type RecordKey } from '../../storage/records/record-key.ts';
+import type { AtomicReadResult, KeyValues } from '../operations/coordinator.ts';
+import type { BatchedRequest, BatchTarget } from '../messaging/request-batcher.ts';
+import { RequestBatcher } from '../messaging/request-batcher.ts';
+import type { DigestReadDeps, DigestReads } from './digest-reads.ts';
+import { visibleBySlowestClock } from './digest-reads.ts';
+import { compareStatus, stateDigest, writeComparison } from './read-messages.ts';
+
+/** The values of an atomic read are all held in memory, so larger ones are read key by key. */
+const maxReadBytes = 64 * 1024 * 1024;
+/** A mismatch is usually a write in flight, which has arrived by the next round trip. */
+const maxComparisons = 2;
+/** A request of this size never starts a new message. */
+const sameMessage = Number.NEGATIVE_INFINITY;
+
+/** Runs a read once the throttle admits it. */
+type Admit = <T>(recordKey: RecordKey, start: () => MaybePromise<T>) => MaybePromise<T>;
+
+export class AtomicReads {
+  readonly #deps: DigestReadDeps;
+  readonly #reads: DigestReads;
+  readonly #admit: Admit;
+  readonly #batcher: RequestBatcher;
+
+  constructor(deps: DigestReadDeps, reads: DigestReads, admit: Admit) {
+    this.#deps = deps;
+    this.#reads = reads;
+    this.#admit = admit;
+    this.#batcher = new RequestBatcher(deps, peerKinds.compare);
+  }
+
+  read(recordKeys: readonly RecordKey[], r: number): MaybePromise<AtomicReadResult> {
+    const { ring } = this.#deps;
+    const first = recordKeys[0] as RecordKey;
+    // Write-backs can spread one key of a transaction as soon as two owners hold all of it.
+    const needed = Math.max(r, ring.countUp(ring.ownersOf(first.slot)) - 1);
+    const compared = this.#admit(first, () => this.#compare(recordKeys, needed, [], 1));
+    return andThen(
+      compared,
+      (values): MaybePromise<AtomicReadResult> =>
+        values === undefined ? this.#readTwice(recordKeys, needed) : this.#confirmExpiries(values),
+    );
+  }
+
+  /** Returns undefined unless `needed` owners, other than the `silent` ones, agree. */
+  #compare(
+    recordKeys: readonly RecordKey[],
+    needed: number,
+    silent: readonly number[],
+    attempt: number,
+  ): MaybePromise<KeyValues | undefined> {
+    const { ring } = this.#deps;
+    const owners = ring.ownersOf(recordKeys[0]?.slot ?? 0);
+    const members: number[] = [];
+    while (members.length < needed) {
+      const member = ring.nearest(owners, [...silent, ...members]);
+      if (member === undefined) return undefined;
+      members.push(member);
+    }
+    const comparison = new Comparison(this.#deps, recordKeys);
+    return andThen(comparison.start(members, this.#batcher), (outcome) => {
+      if (outcome === 'same') return comparison.values;
+      if (typeof outcome === 'object')
+        return this.#compare(recordKeys, needed, [...silent, outcome.member], attempt);
+      if (outcome === 'unknown' || attempt === maxComparisons) return undefined;
+      return this.#compare(recordKeys, needed, silent, attempt + 1);
+    });
+  }
+
+  async #readTwice(recordKeys: readonly RecordKey[], r: number): Promise<AtomicReadResult> {
+    const distinct = distinctKeys(recordKeys);
+    const versions = new Map<string, Buffer>();
+    const fits = await this.#readEach(distinct, r, ({ id }, record) => {
+      versions.set(id, encodeCausalState(record));
+    });
+    if (!fits) return 'too-large';
+    // This node's own transactions may reach a peer's disk before its own.
+    await awaitAll(distinct, (recordKey) => this.#deps.unreplicated.pendingFor(recordKey));
+    const unchanged = new Map<string, VisibleValue | undefined>();
+    await this.#readEach(distinct, r, ({ id }, record) => {
+      if (versions.get(id)?.equals(encodeCausalState(record)))
+        unchanged.set(id, visibleBySlowestClock(this.#deps, record));
+    });
+    if (unchanged.size < distinct.length) return 'contended';
+    return this.#confirmExpiries(recordKeys.map(({ id }) => unchanged.get(id)));
+  }
+
+  /** Returns false if it stopped because the records are too large. */
+  async #readEach(
+    recordKeys: readonly RecordKey[],
+    r: number,
+    onRecord: (recordKey: RecordKey, record: Record) => void,
+  ): Promise<boolean> {
+    let bytes = 0;
+    const read = (recordKey: RecordKey): MaybePromise<void> => {
+      if (bytes > maxReadBytes) return undefined;
+      return andThen(this.#reads.readRecord(recordKey, r, true), (record) => {
+        bytes += recordBytes(record);
+        onRecord(recordKey, record);
+      });
+    };
+    await awaitAll(recordKeys, (recordKey) => this.#admit(recordKey, () => read(recordKey)));
+    return bytes <= maxReadBytes;
+  }
+
+  #confirmExpiries(values: KeyValues): MaybePromise<KeyValues> {
+    const confirmed = values.map((value) => this.#deps.expiries.confirmValue(value));
+    return confirmed.some(isPromise) ? Promise.all(confirmed) : (confirmed as KeyValues);
+  }
+}
+
+/** A target is a member that was slow or failed. */
+type ComparisonOutcome = 'same' | 'different' | 'unknown' | BatchTarget;
+
+/**
+ * One round of comparing versions. It is added to a member's message once for each key, so the
+ * calls for one member are consecutive and in key order.
+ */
+class Comparison implements BatchedRequest {
+  readonly values: (VisibleValue | undefined)[] = [];
+  readonly #deps: DigestReadDeps;
+  readonly #recordKeys: readonly RecordKey[];
+  readonly #outcome = new Deferred<ComparisonOutcome>();
+  /** The local versions. A non-owner has none, so that the owners respond with their records. */
+  readonly #versions: Buffer[] = [];
+  /** On a non-owner, the records in the first response. */
+  readonly #records: Buffer[] = [];
+  #requests = 0;
+  #responses = 0;
+
+  constructor(deps: DigestReadDeps, recordKeys: readonly RecordKey[]) {
+    this.#deps = deps;
+    this.#recordKeys = recordKeys;
+  }
+
+  start(members: readonly number[], batcher: RequestBatcher): MaybePromise<ComparisonOutcome> {
+    const { self } = this.#deps.ring;
+    if (members.includes(self) && !this.#readLocally()) return 'unknown';
+    for (const member of members) {
+      if (member === self) continue;
+      for (let at = 0; at < this.#recordKeys.length; at += 1)
+        batcher.add(member, this, at === 0 ? 0 : sameMessage);
+    }
+    return this.#requests === 0 ? 'same' : this.#outcome;
+  }
+
+  #readLocally(): boolean {
+    const { expiries, mac, replica, ring } = this.#deps;
+    for (const recordKey of this.#recordKeys) {
+      const isOwner = ring.ownersOf(recordKey.slot).includes(ring.self);
+      const row = isOwner ? replica.peek(recordKey) : undefined;
+      if (row === undefined || this.#deps.unreplicated.proposalFor(recordKey)) return false;
+      this.values.push(
+        replica.valueReader.visibleIn(recordKey.db, row, false, expiries.slowestClock),
+      );
+      this.#versions.push(stateDigest(replica.decodeRow(recordKey, row).state, mac));
+    }
+    return true;
+  }
+
+  writeTo(body: ByteWriter): void {
+    const at = this.#requests % this.#recordKeys.length;
+    this.#requests += 1;
+    const layout = this.#deps.ring.readLayout.version;
+    const version = this.#versions[at] ?? emptyBytes;
+    writeComparison(body, layout, this.#recordKeys[at] as RecordKey, version);
+  }
+
+  onResponse(_target: BatchTarget, code: number, extra: ByteReader): void {
+    const at = this.#responses % this.#recordKeys.length;
+    this.#responses += 1;
+    if (code === compareStatus.different) {
+      if (!this.#acceptRecord(at, extra.bytes(extra.varint()))) this.#outcome.resolve('different');
+    } else if (code !== compareStatus.same) this.#outcome.resolve('unknown');
+    if (this.#responses === this.#requests) this.#outcome.resolve('same');
+  }
+
+  /** Returns false if another owner has a different version. */
+  #acceptRecord(at: number, bytes: Buffer): boolean {
+    if (this.#versions.length > 0 || !this.#outcome.pending) return false;
+    const earlier = this.#records[at];
+    if (earlier !== undefined) return sameBytes(earlier, bytes);
+    this.#records[at] = bytes;
+    const flushTimestamp = this.#deps.replica.flushed.of(this.#recordKeys[at]?.db ?? 0);
+    const record = withoutFlushed(decodeRecord(bytes), flushTimestamp);
+    this.values[at] = visibleBySlowestClock(this.#deps, record);
+    return true;
+  }
+
+  onSlow(target: BatchTarget): void {
+    this.#outcome.resolve(target);
+  }
+
+  onFailure(target: BatchTarget): void {
+    this.#outcome.resolve(target);
+  }
+}

@@ -1,0 +1,341 @@
+/**
+ * The fast path for reads (Dynamo 4.5). If this node is an owner, it reads its own committed record
+ * and asks R-1 other owners only whether they have the same version. An owner with a different
+ * version, usually because a write is in flight, responds with its record. All requests to a member
+ * in one tick share a message.
+ *
+ * `QuorumRead` handles the remaining cases: uncached records, large records that differ, and slow
+ * or failed members.
+ */
+
+import type { ByteReader } from '../../base/byte-reader.ts';
+import type { ByteWriter } from '../../base/byte-writer.ts';
+import { emptyBytes } from '../../base/bytes.ts';
+import { Deferred, isPromise, type MaybePromise } from '../../base/maybe-promise.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
+import { emptyRecord, mergeRecords, type Record } from '../../model/causal/record.ts';
+import { decodeRecord } from '../../model/causal/record-codec.ts';
+import { haveSameWinner, withoutFlushed } from '../../model/causal/visibility.ts';
+import type { VisibleValue } from '../../model/strings/update.ts';
+import { visibleOnceResolved } from '../../storage/records/provisional-metadata.ts';
+import type { RecordKey } from '../../storage/records/record-key.ts';
+import type { Replica } from '../../storage/replica/replica.ts';
+import type { ExpiryBarrier } from '../quorum/expiry-barrier.ts';
+import {
+  type BatchedRequest,
+  type BatchTarget,
+  RequestBatcher,
+} from '../messaging/request-batcher.ts';
+import type { TimeoutListener } from '../messaging/timeout-queue.ts';
+import { QuorumRead, type QuorumReadDeps } from './quorum-read.ts';
+import { compareStatus, stateDigest, writeComparison } from './read-messages.ts';
+import { spareOwners, writeBack } from './write-back.ts';
+
+export interface DigestReadDeps extends QuorumReadDeps {
+  readonly expiries: ExpiryBarrier;
+}
+
+/** Converts a read into the caller's result. */
+interface ResultMapper<T> {
+  /**
+   * Builds the result when all queried members have this row. `row` is borrowed, and undefined if
+   * none of them has the key.
+   */
+  fromRow(recordKey: RecordKey, row: Buffer | undefined): T;
+  /**
+   * Builds the result from a merged record. `isReplicated` is true if R nodes already serve its
+   * value.
+   */
+  fromMerged(record: Record, isReplicated: boolean): T;
+  /** Returns the final result, waiting if necessary until it is safe to expose. */
+  finalize(result: T): MaybePromise<T>;
+  /** True if the result must be written back to R nodes before it is returned. */
+  readonly needsWriteBack: boolean;
+}
+
+/** The result of the quorum read that precedes a write. */
+export interface QuorumRecord {
+  readonly record: Record;
+  /** False if the record's newest write has not reached all queried replicas yet. */
+  readonly isReplicated: boolean;
+}
+
+export class DigestReads {
+  readonly #deps: DigestReadDeps;
+  readonly #valueMapper: ResultMapper<VisibleValue | undefined>;
+  readonly #recordMapper: ResultMapper<Record>;
+  readonly #writeMapper: ResultMapper<QuorumRecord>;
+  readonly #batcher: RequestBatcher;
+  readonly #readRepair: DelayedReadRepair;
+
+  constructor(deps: DigestReadDeps) {
+    this.#deps = deps;
+    this.#batcher = new RequestBatcher(deps, peerKinds.compare);
+    this.#readRepair = new DelayedReadRepair(deps);
+    const { replica, expiries } = deps;
+    this.#valueMapper = {
+      fromRow: ({ db }, row) =>
+        row && replica.valueReader.visibleIn(db, row, false, expiries.slowestClock),
+      fromMerged: (record) => visibleBySlowestClock(deps, record),
+      finalize: (value) => expiries.confirmValue(value),
+      needsWriteBack: true,
+    };
+    this.#recordMapper = {
+      fromRow: (recordKey, row) => (row ? replica.decodeRow(recordKey, row).copy() : emptyRecord),
+      fromMerged: (record) => record,
+      finalize: (record) => record,
+      needsWriteBack: true,
+    };
+    const { fromRow } = this.#recordMapper;
+    this.#writeMapper = {
+      fromRow: (recordKey, row) => ({ record: fromRow(recordKey, row), isReplicated: true }),
+      fromMerged: (record, isReplicated) => ({ record, isReplicated }),
+      finalize: (result) => result,
+      needsWriteBack: false,
+    };
+  }
+
+  /** Reads the value for GET from R nodes. Fails with `-CLUSTERDOWN`. */
+  read(recordKey: RecordKey, r: number, strict?: boolean): MaybePromise<VisibleValue | undefined> {
+    return this.#read(recordKey, r, this.#valueMapper, strict);
+  }
+
+  /**
+   * Returns the merged record without flushed siblings, or fails with `-CLUSTERDOWN`. `source` is a
+   * member that must be queried because it has executed writes that may not be replicated yet.
+   */
+  readRecord(
+    recordKey: RecordKey,
+    r: number,
+    strict?: boolean,
+    source?: number,
+  ): MaybePromise<Record> {
+    return this.#read(recordKey, r, this.#recordMapper, strict, source);
+  }
+
+  /**
+   * Reads the record for a write, without waiting for lagging replicas. Fails with `-CLUSTERDOWN`.
+   */
+  readForWrite(
+    recordKey: RecordKey,
+    r: number,
+    strict?: boolean,
+    source?: number,
+  ): MaybePromise<QuorumRecord> {
+    return this.#read(recordKey, r, this.#writeMapper, strict, source);
+  }
+
+  #read<T>(
+    recordKey: RecordKey,
+    minR: number,
+    mapper: ResultMapper<T>,
+    strict: boolean | undefined,
+    source?: number,
+  ): MaybePromise<T> {
+    const { ring, replica } = this.#deps;
+    const owners = ring.ownersOf(recordKey.slot);
+    const isOwner = owners.includes(ring.self);
+    const isReadable = isOwner && this.#deps.unreplicated.proposalFor(recordKey) === undefined;
+    const row = isReadable ? replica.peek(recordKey) : undefined;
+    const queried = isOwner ? [ring.self] : [];
+    if (source !== undefined && source !== ring.self) queried.push(source);
+    const query = { recordKey, r: Math.max(minR, queried.length), mapper, source, strict };
+    const { r } = query;
+    if (isOwner && row === undefined) return readQuorum(this.#deps, query);
+    while (queried.length < r) {
+      const member = ring.nearest(owners, queried);
+      if (member === undefined) return readQuorum(this.#deps, query);
+      queried.push(member);
+    }
+    if (r === 1 && row !== undefined) return mapper.finalize(mapper.fromRow(recordKey, row));
+    const read = new DigestRead(this.#deps, query, row, this.#readRepair);
+    for (const member of queried) if (member !== ring.self) this.#batcher.add(member, read);
+    return read.outcome;
+  }
+}
+
+interface ReadQuery<T> {
+  readonly recordKey: RecordKey;
+  readonly r: number;
+  readonly mapper: ResultMapper<T>;
+  readonly source: number | undefined;
+  readonly strict: boolean | undefined;
+}
+
+/** An encoded record returned by another owner. */
+interface RemoteRecord {
+  readonly member: number;
+  readonly bytes: Buffer;
+}
+
+/** The state of one digest read in flight. */
+class DigestRead<T> implements BatchedRequest {
+  readonly outcome = new Deferred<T>();
+  readonly #deps: QuorumReadDeps;
+  readonly #query: ReadQuery<T>;
+  readonly #readRepair: DelayedReadRepair;
+  /** The version of the read layout. */
+  readonly #layout: number;
+  readonly #isOwner: boolean;
+  /** The result to return if all other owners have the same version. */
+  readonly #localResult: T;
+  /** The local version. Empty on a non-owner, so that every owner responds with its record. */
+  readonly #version: Buffer;
+  /** The encoded records of owners with a different version. */
+  #others: RemoteRecord[] | undefined;
+  /** Owners that hold the same version as this node. */
+  readonly #same: number[] = [];
+  #missing: number;
+  #hasFallenBack = false;
+
+  /** `row` is the borrowed local row, or undefined if this node is not an owner. */
+  constructor(
+    deps: QuorumReadDeps,
+    query: ReadQuery<T>,
+    row: Buffer | undefined,
+    readRepair: DelayedReadRepair,
+  ) {
+    const { replica, ring, mac } = deps;
+    const { recordKey, r, mapper } = query;
+    this.#deps = deps;
+    this.#query = query;
+    this.#readRepair = readRepair;
+    this.#layout = ring.readLayout.version;
+    this.#isOwner = row !== undefined;
+    this.#localResult = mapper.fromRow(recordKey, row);
+    this.#version = row ? stateDigest(replica.decodeRow(recordKey, row).state, mac) : emptyBytes;
+    this.#missing = row ? r - 1 : r;
+  }
+
+  writeTo(body: ByteWriter): void {
+    writeComparison(body, this.#layout, this.#query.recordKey, this.#version);
+  }
+
+  onResponse(target: BatchTarget, code: number, extra: ByteReader): void {
+    if (code === compareStatus.different) {
+      this.#others ??= [];
+      this.#others.push({ member: target.member, bytes: extra.bytes(extra.varint()) });
+    } else if (code === compareStatus.same) this.#same.push(target.member);
+    else {
+      this.#fallBack(target);
+      return;
+    }
+    this.#missing -= 1;
+    if (this.#missing > 0) return;
+    if (this.#others === undefined) this.#complete(this.#localResult);
+    else this.#mergeResponses(this.#others, target);
+  }
+
+  onSlow(target: BatchTarget): void {
+    this.#fallBack(target);
+  }
+
+  onFailure(target: BatchTarget): void {
+    this.#fallBack(target);
+  }
+
+  /**
+   * Merges the differing records with the local one, which is reread and can only have become
+   * newer.
+   */
+  #mergeResponses(others: readonly RemoteRecord[], target: BatchTarget): void {
+    const { replica, ring } = this.#deps;
+    const { recordKey, r, mapper } = this.#query;
+    const row = this.#isOwner ? replica.peek(recordKey) : emptyBytes;
+    if (row === undefined) {
+      this.#fallBack(target);
+      return;
+    }
+    const flushTimestamp = replica.flushed.of(recordKey.db);
+    const own = row.length === 0 ? emptyRecord : replica.decodeRow(recordKey, row).copy();
+    const records = others.map(({ bytes }) => withoutFlushed(decodeRecord(bytes), flushTimestamp));
+    const merged = records.reduce(mergeRecords, own);
+    const lagging = others
+      .filter((_, at) => !haveSameWinner(records[at] ?? emptyRecord, merged))
+      .map(({ member }) => member);
+    if (this.#isOwner && !haveSameWinner(own, merged)) lagging.push(ring.self);
+    // These members matched the local record before it was reread.
+    lagging.push(...this.#same);
+    const isReplicated = lagging.length === 0;
+    const settle = (): void => this.#complete(mapper.fromMerged(merged, isReplicated));
+    if (isReplicated || !mapper.needsWriteBack) settle();
+    else {
+      const queried = [ring.self, ...this.#same, ...others.map(({ member }) => member)];
+      const spares = spareOwners(this.#deps, recordKey, this.#query, queried);
+      writeBack(this.#deps, recordKey, merged, lagging, { sinceMs: target.atMs, spares }).listen(
+        settle,
+        () => this.#fallBack(target),
+      );
+    }
+    if (this.#isOwner || others.length > 1) this.#readRepair.add(recordKey, r);
+  }
+
+  #complete(result: T): void {
+    const finalized = this.#query.mapper.finalize(result);
+    if (isPromise(finalized)) finalized.then((value) => this.outcome.resolve(value));
+    else this.outcome.resolve(finalized);
+  }
+
+  /** Falls back to a full quorum read with the remaining time. */
+  #fallBack({ atMs }: BatchTarget): void {
+    if (this.#hasFallenBack || !this.outcome.pending) return;
+    this.#hasFallenBack = true;
+    this.outcome.resolveWith(() => readQuorum(this.#deps, this.#query, atMs));
+  }
+}
+
+function readQuorum<T>(
+  deps: QuorumReadDeps,
+  { recordKey, r, mapper, source, strict }: ReadQuery<T>,
+  startedAtMs?: number,
+): Deferred<T> {
+  return new QuorumRead(deps, recordKey, r, { startedAtMs, source, strict })
+    .start()
+    .then((record) => mapper.finalize(mapper.fromMerged(record, true)));
+}
+
+export function visibleBySlowestClock(
+  deps: { readonly expiries: ExpiryBarrier; readonly replica: Replica },
+  record: Record,
+): VisibleValue | undefined {
+  countSiblings(deps, record);
+  return visibleOnceResolved(record, deps.expiries.slowestClock.wallMs());
+}
+
+export function countSiblings(
+  { replica }: { readonly replica: Replica },
+  { siblings }: Record,
+): void {
+  if (siblings.length > 1) replica.valueReader.readsWithSiblings += 1;
+}
+
+/** Maximum number of keys awaiting a recheck. Other keys are left for a later read to repair. */
+const maxPendingRechecks = 256;
+
+/**
+ * Read repair (Dynamo 5) for digest reads. A version mismatch usually means that a write is in
+ * flight, so the key is read again after the request timeout and repaired only if the replicas
+ * still differ.
+ */
+class DelayedReadRepair {
+  readonly #deps: QuorumReadDeps;
+  /** The waiting keys, by `memoryHash`. */
+  readonly #keys = new Set<number>();
+
+  constructor(deps: QuorumReadDeps) {
+    this.#deps = deps;
+  }
+
+  /** `r` is the quorum of the original read. */
+  add(recordKey: RecordKey, r: number): void {
+    if (this.#keys.size >= maxPendingRechecks || this.#keys.has(recordKey.memoryHash)) return;
+    this.#keys.add(recordKey.memoryHash);
+    const listener: TimeoutListener = {
+      onTimeout: () => {
+        this.#keys.delete(recordKey.memoryHash);
+        new QuorumRead(this.#deps, recordKey, r).start();
+      },
+    };
+    this.#deps.deadline.add(listener);
+  }
+}

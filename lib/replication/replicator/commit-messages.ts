@@ -1,0 +1,110 @@
+/**
+ * Wire format of the transactions that one node replicates to another in a tick.
+ *
+ *   message      transaction*
+ *   transaction  u8 flags | varint layout | lease id u48, if flagged | pop, if flagged
+ *                | varint record count | record*
+ *   pop          pop id u48 | length-prefixed elements (pop-messages.ts)
+ *   record       flush timestamp (7) | length-prefixed storage key | length-prefixed record
+ *   response     u8 `commitStatus` for each transaction
+ */
+
+import { ByteReader } from '../../base/byte-reader.ts';
+import { ByteWriter } from '../../base/byte-writer.ts';
+import { heartbeatMinItems } from '../../base/heartbeat-thresholds.ts';
+import { noop } from '../../base/maybe-promise.ts';
+import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
+import type { FlushTimestamps } from '../../storage/records/flush-timestamps.ts';
+import type { RecordKey } from '../../storage/records/record-key.ts';
+import { readRecordKey } from '../../storage/records/record-key.ts';
+import { encodedRecordInRow } from '../../storage/records/stored-record.ts';
+import type { StagedRow } from '../../storage/replica/record-store.ts';
+import type { PopEntry } from '../pops/pop-messages.ts';
+import { encodePop, readPop } from '../pops/pop-messages.ts';
+
+const commitFlags = { hasLease: 1, hasPop: 2, reportsUnseen: 4 } as const;
+
+export const commitStatus = {
+  stored: 0,
+  /** Stored, but the receiver has a winning sibling that a record has not seen. */
+  unseen: 1,
+  refused: 2,
+  /** Refused, because the receiver has a newer layout. */
+  staleLayout: 3,
+} as const;
+
+export interface CommitHeader {
+  readonly layout: number;
+  /** 0 if the sender coordinates all the keys. */
+  readonly leaseId: number;
+  readonly pop: PopEntry | undefined;
+  readonly reportsUnseen: boolean;
+}
+
+export interface CommittedRecord {
+  readonly flushTimestamp: Timestamp;
+  readonly recordKey: RecordKey;
+  /** The encoded record, as a view of the message. */
+  readonly bytes: Buffer;
+}
+
+export interface CommittedTransaction extends CommitHeader {
+  readonly records: readonly CommittedRecord[];
+}
+
+const headerBytes = 16;
+
+/** Copies the encoded records out of their rows. */
+export function encodeCommit(
+  { layout, leaseId, pop, reportsUnseen }: CommitHeader,
+  rows: readonly Pick<StagedRow, 'recordKey' | 'row'>[],
+  flushed: Pick<FlushTimestamps, 'of'>,
+  heartbeat: () => void = noop,
+): Buffer {
+  let capacity = headerBytes;
+  for (const { recordKey, row } of rows) capacity += recordKey.storageKey.length + row.length;
+  const flags =
+    (leaseId === 0 ? 0 : commitFlags.hasLease) |
+    (pop === undefined ? 0 : commitFlags.hasPop) |
+    (reportsUnseen ? commitFlags.reportsUnseen : 0);
+  const writer = new ByteWriter(capacity).byte(flags).varint(layout);
+  if (leaseId !== 0) writer.u48(leaseId);
+  if (pop !== undefined) writer.bytes(encodePop(pop));
+  writer.varint(rows.length);
+  for (const { recordKey, row } of rows) {
+    if (rows.length >= heartbeatMinItems) heartbeat();
+    writer.timestamp(flushed.of(recordKey.db)).lengthPrefixed(recordKey.storageKey);
+    writer.lengthPrefixed(encodedRecordInRow(row));
+  }
+  return writer.finish();
+}
+
+export function decodeCommits(
+  body: Buffer,
+  heartbeat: () => void = noop,
+): readonly CommittedTransaction[] {
+  const reader = new ByteReader('a commit', body);
+  const transactions: CommittedTransaction[] = [];
+  while (!reader.isAtEnd) {
+    const flags = reader.byte();
+    const layout = reader.varint();
+    const leaseId = (flags & commitFlags.hasLease) === 0 ? 0 : reader.u48();
+    const pop = (flags & commitFlags.hasPop) === 0 ? undefined : readPop(reader);
+    const count = reader.varint();
+    if (count === 0) throw reader.error('has no records');
+    const records = [readCommittedRecord(reader)];
+    while (records.length < count) {
+      if (count >= heartbeatMinItems) heartbeat();
+      records.push(readCommittedRecord(reader));
+    }
+    const reportsUnseen = (flags & commitFlags.reportsUnseen) !== 0;
+    transactions.push({ layout, leaseId, pop, reportsUnseen, records });
+  }
+  return transactions;
+}
+
+function readCommittedRecord(reader: ByteReader): CommittedRecord {
+  const flushTimestamp = reader.timestamp();
+  const recordKey = readRecordKey(reader);
+  return { flushTimestamp, recordKey, bytes: reader.bytes(reader.varint()) };
+}

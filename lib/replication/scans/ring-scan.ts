@@ -1,0 +1,249 @@
+/**
+ * Implements SCAN, KEYS, RANDOMKEY and DBSIZE across the ring.
+ *
+ * For each SCAN page, every live member returns its next records in the ring-wide key order. The
+ * owners' entries are merged, and the newest winning sibling determines whether a key exists. The
+ * page ends where the shortest response ends. N-W+1 owners of each partition in the page must
+ * respond, so that every acknowledged write is seen. No state is kept between pages. Entries from
+ * future and former owners are ignored, because they may include keys deleted long ago.
+ *
+ * DBSIZE sums the counts of the members in the read layout, which count each key N times, and
+ * includes records that a former owner has not dropped yet. While members are down, the sum is
+ * scaled by the fraction of partition replicas that the remaining members own.
+ */
+
+import { ByteReader } from '../../base/byte-reader.ts';
+import { ByteWriter } from '../../base/byte-writer.ts';
+import { ownedCopy } from '../../base/bytes.ts';
+import { hashableKey } from '../../base/hashable.ts';
+import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import { peerKinds } from '../../cluster/transport/peer-messages.ts';
+import type { Layout } from '../../model/ring/layout.ts';
+import { SlotSet, slotSetBytes } from '../../model/ring/slot-set.ts';
+import { slotCount, slotOf } from '../../model/ring/slots.ts';
+import { slotAt } from '../../storage/engine/keys.ts';
+import type { Store } from '../../storage/engine/store.ts';
+import { expiringKeysCounter, liveKeysCounter } from '../../storage/records/counters.ts';
+import type { KeyScanner } from '../../storage/replica/scanner.ts';
+import {
+  type ReplicaScanEntry,
+  type ReplicaScanPage,
+  scanPositionEnd,
+} from '../../storage/replica/scanner.ts';
+import type { DatabaseCounts, KeyScanPage } from '../operations/coordinator.ts';
+import type { OperationSettings, PeerCallDeps } from '../quorum/deps.ts';
+import { queryAllMembers, withDiskTimeout } from '../messaging/query-members.ts';
+import { tooFewReplicasError } from '../quorum/quorum-errors.ts';
+import { overlappingR } from '../quorum/read-quorum-tracker.ts';
+
+export interface RingScanDeps extends PeerCallDeps {
+  readonly scanner: KeyScanner;
+}
+
+export interface ScanRequest {
+  readonly db: number;
+  /** The start position, slot * 2^32 + hash32. */
+  readonly from: number;
+  readonly count: number;
+  /** Restricts the scan to these slots. Defaults to all slots. */
+  readonly slots?: SlotSet | undefined;
+}
+
+export async function scanRing(
+  deps: RingScanDeps,
+  request: ScanRequest,
+  deadlineMs: number = deps.system.clock.monotonicMs() + deps.settings().timeoutMs,
+): Promise<KeyScanPage> {
+  const { ring, system } = deps;
+  const { readLayout } = ring;
+  const responses = await queryAllMembers(deps, peerKinds.scan, encodeScan(request), {
+    runLocally: () => scanLocalPage(deps, request),
+    decode: decodeScanPage,
+    timeoutMs: Math.max(0, deadlineMs - system.clock.monotonicMs()),
+  });
+  // The layout has changed, and a new owner may have responded before it finished bootstrapping.
+  if (ring.readLayout !== readLayout) return scanRing(deps, request, deadlineMs);
+  const next = Math.min(...responses.map(({ response }) => response.next ?? scanPositionEnd));
+  const gap = coverageError(deps, request, {
+    to: next,
+    responders: responses.map(({ member }) => member),
+  });
+  if (gap !== undefined) throw gap;
+  const winners = new Map<string, ReplicaScanEntry>();
+  for (const { member, response } of responses) {
+    for (const entry of response.entries) {
+      if (entry.position >= next) break;
+      if (!ring.ownersOf(slotAt(entry.position)).includes(member)) continue;
+      const id = hashableKey(entry.key);
+      const other = winners.get(id);
+      if (other === undefined || isNewer(entry, other)) winners.set(id, entry);
+    }
+  }
+  const live = [...winners.values()].filter(({ visible }) => visible);
+  live.sort((a, b) => a.position - b.position || Buffer.compare(a.key, b.key));
+  return {
+    cursor: next >= scanPositionEnd ? 0n : BigInt(next),
+    keys: live.map(({ key }) => key),
+  };
+}
+
+/** Returns this node's contribution to a SCAN page. */
+export function scanLocalPage(
+  { scanner }: { readonly scanner: KeyScanner },
+  request: ScanRequest,
+): Promise<ReplicaScanPage> {
+  const { db, from, count, slots } = request;
+  return scanner.ringPage(db, { from, to: scanPositionEnd, slots }, count);
+}
+
+function isNewer(a: ReplicaScanEntry, b: ReplicaScanEntry): boolean {
+  if (a.order !== b.order) return a.order > b.order;
+  return a.timestamp !== b.timestamp ? a.timestamp > b.timestamp : !a.visible;
+}
+
+/** Returns an error if too few owners of any partition in the range have responded. */
+function coverageError(
+  { ring, settings }: { readonly ring: RingView; readonly settings: () => OperationSettings },
+  { db, from, slots }: Omit<ScanRequest, 'count'>,
+  { to, responders }: { to: number; responders: readonly number[] },
+): Error | undefined {
+  const needed = overlappingR(ring.n, settings().quorum(db).w);
+  const last = ring.partitionOf(Math.min(slotAt(to), slotCount - 1));
+  const slotsPerPartition = slotCount / ring.readLayout.partitions;
+  for (let partition = ring.partitionOf(slotAt(from)); partition <= last; partition += 1) {
+    const first = partition * slotsPerPartition;
+    if (slots !== undefined && slots.nextFrom(first) >= first + slotsPerPartition) continue;
+    const owners = ring.ownersOf(first);
+    const responded = owners.filter((owner) => responders.includes(owner)).length;
+    if (responded < needed) return tooFewReplicasError(needed, responded);
+  }
+  return undefined;
+}
+
+export async function countRingKeys(
+  deps: PeerCallDeps & { readonly store: Store },
+  db: number,
+): Promise<DatabaseCounts> {
+  const { ring } = deps;
+  const responses = await queryAllMembers(deps, peerKinds.count, Buffer.of(db), {
+    runLocally: () => localKeyCounts(deps, db),
+    decode: decodeKeyCounts,
+  });
+  const { partitions } = ring.readLayout;
+  const loads = loadsOf(ring.readLayout);
+  const counted = responses.filter(({ member }) => loads.has(ring.idOf(member)));
+  const replicaCount = counted.reduce(
+    (sum, { member }) => sum + (loads.get(ring.idOf(member)) ?? 0),
+    0,
+  );
+  const sum = (of: (counts: DatabaseCounts) => number): number => {
+    const held = counted.reduce((total, { response }) => total + of(response), 0);
+    return Math.round((held * partitions) / Math.max(1, replicaCount));
+  };
+  const responders = counted.map(({ member }) => member);
+  const mayBeMore =
+    responses.some(({ response }) => response.keys > 0) ||
+    (responders.length < loads.size &&
+      coverageError(deps, { db, from: 0 }, { to: scanPositionEnd, responders }) !== undefined);
+  return { keys: sum(({ keys }) => keys), expires: sum(({ expires }) => expires), mayBeMore };
+}
+
+/** Cached because clients send INFO when they connect, which counts the keys of every database. */
+const loadCache = new WeakMap<Layout, ReadonlyMap<string, number>>();
+
+/** Returns the number of partition replicas that each member owns, by member id. */
+function loadsOf(layout: Layout): ReadonlyMap<string, number> {
+  const cached = loadCache.get(layout);
+  if (cached !== undefined) return cached;
+  const counts = new Uint32Array(layout.members.length);
+  for (const owner of layout.owners) counts[owner] = (counts[owner] ?? 0) + 1;
+  const loads = new Map(layout.members.map((id, member) => [id, counts[member] ?? 0]));
+  loadCache.set(layout, loads);
+  return loads;
+}
+
+export function localKeyCounts({ store }: { readonly store: Store }, db: number): DatabaseCounts {
+  return {
+    keys: store.counter(liveKeysCounter(db)),
+    expires: store.counter(expiringKeysCounter(db)),
+  };
+}
+
+/** Queries members in random order until one returns a key that it owns. */
+export async function randomKeyOfRing(deps: RingScanDeps, db: number): Promise<Buffer | undefined> {
+  const { ring, scanner, system, transport, settings } = deps;
+  const remaining = ring.active.filter((member) => !ring.isDown(member));
+  while (remaining.length > 0) {
+    const [member = ring.self] = remaining.splice(system.random.below(remaining.length), 1);
+    const { timeoutMs } = settings();
+    const found =
+      member === ring.self
+        ? await withDiskTimeout(deps, timeoutMs, () => scanner.randomKey(db))
+        : await transport
+            .call(ring.idOf(member), peerKinds.randomKey, Buffer.of(db), timeoutMs)
+            .then(
+              (body) => (body[0] === 1 ? ownedCopy(body.subarray(1)) : undefined),
+              () => undefined,
+            );
+    if (found !== undefined && ring.ownersOf(slotOf(found)).includes(member)) return found;
+  }
+  return undefined;
+}
+
+export function encodeScan({ db, from, count, slots }: ScanRequest): Buffer {
+  const writer = new ByteWriter(16).byte(db).timestamp(from).varint(count);
+  if (slots !== undefined) writer.bytes(slots.bytes);
+  return writer.finish();
+}
+
+export function decodeScan(body: Buffer): ScanRequest {
+  const reader = new ByteReader('a scan request', body);
+  const request = { db: reader.byte(), from: reader.timestamp(), count: reader.varint() };
+  const rest = reader.rest();
+  if (rest.length === 0) return request;
+  if (rest.length !== slotSetBytes) throw reader.error('has a slot bitmap of the wrong length');
+  return { ...request, slots: new SlotSet(ownedCopy(rest)) };
+}
+
+export function encodeScanPage({ next, entries }: ReplicaScanPage): Buffer {
+  const writer = new ByteWriter(64 * (1 + entries.length));
+  writer.timestamp(next ?? scanPositionEnd).varint(entries.length);
+  for (const { position, order, timestamp, visible, key } of entries) {
+    writer
+      .timestamp(position)
+      .timestamp(order)
+      .timestamp(timestamp)
+      .byte(visible ? 1 : 0)
+      .lengthPrefixed(key);
+  }
+  return writer.finish();
+}
+
+export function decodeScanPage(body: Buffer): ReplicaScanPage {
+  const reader = new ByteReader('a scan response', ownedCopy(body));
+  const next = reader.timestamp();
+  const count = reader.varint();
+  const entries: ReplicaScanEntry[] = [];
+  for (let index = 0; index < count; index += 1) {
+    const position = reader.timestamp();
+    const order = reader.timestamp();
+    const timestamp = reader.timestamp();
+    const visible = reader.byte() === 1;
+    entries.push({ position, order, timestamp, visible, key: reader.bytes(reader.varint()) });
+  }
+  return { next: next >= scanPositionEnd ? undefined : next, entries };
+}
+
+/** Decodes the database number in a `count` or `randomKey` request. */
+export function decodeDatabase(body: Buffer): number {
+  return new ByteReader('a database request', body).byte();
+}
+
+export function encodeKeyCounts({ keys, expires }: DatabaseCounts): Buffer {
+  return new ByteWriter(16).timestamp(keys).timestamp(expires).finish();
+}
+
+function decodeKeyCounts(body: Buffer): DatabaseCounts {
+  const reader = new ByteReader('a key count response', body);
+  return { keys: reader.timestamp(), expires: reader.timestamp() };
+}

@@ -1,0 +1,64 @@
+import { expect } from 'chai';
+import { emptyBytes } from '../../../lib/base/bytes.ts';
+import { Deferred, noop } from '../../../lib/base/maybe-promise.ts';
+import type { PeerRequestHandler } from '../../../lib/cluster/transport/transport.ts';
+import { ScriptExchange } from '../../../lib/cluster/scripts/script-exchange.ts';
+
+/** A set of members connected by synchronous calls. */
+class Members {
+  readonly notifications = new Map<string, string[]>();
+  readonly #handlers = new Map<string, Map<number, PeerRequestHandler>>();
+
+  add(name: string, libraries: readonly string[]): ScriptExchange {
+    const handlers = new Map<number, PeerRequestHandler>();
+    const notifications: string[] = [];
+    this.#handlers.set(name, handlers);
+    this.notifications.set(name, notifications);
+    const others = () => [...this.#handlers.keys()].filter((other) => other !== name);
+    const exchange = new ScriptExchange(
+      {
+        handle: (kind, handler) => handlers.set(kind, handler),
+        isConnected: () => true,
+        call: (peer, kind, body) => {
+          this.#handlers.get(peer)?.get(kind)?.({
+            from: name,
+            fromHost: '',
+            ageMs: 0,
+            sendPart: () => {},
+            body,
+          });
+          const response = new Deferred<Buffer>();
+          response.resolve(emptyBytes);
+          return response;
+        },
+      },
+      { others, isUp: () => true },
+    );
+    exchange.start({
+      scripts: { sourceOf: () => undefined, loaded: () => [], learn: noop, flush: noop },
+      functions: {
+        names: () => libraries,
+        invalidate: (names) => notifications.push(names.join('+')),
+      },
+    });
+    return exchange;
+  }
+}
+
+describe('ScriptExchange', () => {
+  it('broadcasts the names of changed function libraries, and sends all names to a member that comes up', async () => {
+    const members = new Members();
+    const one = members.add('one', ['a', 'b']);
+    const two = members.add('two', []);
+    await two.functionsChanged(['c']);
+    await two.functionsChanged([]);
+    one.peerUp('two');
+    two.peerUp('one');
+    expect(members.notifications).to.deep.equal(
+      new Map([
+        ['one', ['c', '']],
+        ['two', ['a+b']],
+      ]),
+    );
+  });
+});
