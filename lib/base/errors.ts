@@ -86,3 +86,9 @@ export class NotLoadedError extends Error {}
 export const notLoaded: NotLoadedError = new NotLoadedError(
   'the transaction needs data that is not loaded yet',
 );
+
+/** True if the error guarantees that the write was not applied. */
+export function isDefiniteFailure(failure: unknown): boolean {
+  if (failure instanceof StoreError) return failure.code !== 'unknown';
+  return failure instanceof RedisError && failure.code !== 'uncertain';
+}

@@ -29,22 +29,22 @@ import { createInitialLayout, type MemberCandidate } from '../../lib/model/ring/
 import type { Layout } from '../../lib/model/ring/layout.ts';
 import { type MembershipChange, nextLayout } from '../../lib/model/ring/layout-changes.ts';
 import { slotCount } from '../../lib/model/ring/slots.ts';
-import { DamageTracker } from '../../lib/replication/quorum/damage-tracker.ts';
-import type { OperationSettings } from '../../lib/replication/quorum/deps.ts';
-import { ExpiryBarrier } from '../../lib/replication/quorum/expiry-barrier.ts';
-import { OperationCounts } from '../../lib/replication/operations/operation-counts.ts';
-import { SloppyWriteTracker } from '../../lib/replication/quorum/sloppy-write-tracker.ts';
-import { Throttle } from '../../lib/replication/pipeline/admit/throttle.ts';
-import { TimeoutQueue } from '../../lib/replication/messaging/timeout-queue.ts';
-import { UnreplicatedTransactions } from '../../lib/replication/quorum/unreplicated-transactions.ts';
-import type { ReplicationComponents } from '../../lib/replication/frontend/ring-reader.ts';
+import type { ReplicationComponents } from '../../lib/replication/frontend/components.ts';
 import { HintedHandoff } from '../../lib/replication/handoff/hinted-handoff.ts';
 import { PartitionBootstrap } from '../../lib/replication/handoff/partition-bootstrap.ts';
 import { PartitionCleanup } from '../../lib/replication/handoff/partition-cleanup.ts';
 import { TransferService } from '../../lib/replication/handoff/transfer-service.ts';
+import { TimeoutQueue } from '../../lib/replication/messaging/timeout-queue.ts';
+import { OperationCounts } from '../../lib/replication/operations/operation-counts.ts';
 import { AcceptorStore } from '../../lib/replication/ordered/acceptor-store.ts';
 import { Failover } from '../../lib/replication/ordered/failover.ts';
+import { Throttle } from '../../lib/replication/pipeline/admit/throttle.ts';
 import type { RunCommands } from '../../lib/replication/pipeline/route/forward-service.ts';
+import { DamageTracker } from '../../lib/replication/quorum/damage-tracker.ts';
+import type { OperationSettings } from '../../lib/replication/quorum/deps.ts';
+import { ExpiryBarrier } from '../../lib/replication/quorum/expiry-barrier.ts';
+import { SloppyWriteTracker } from '../../lib/replication/quorum/sloppy-write-tracker.ts';
+import { UnreplicatedTransactions } from '../../lib/replication/quorum/unreplicated-transactions.ts';
 import { Operations } from '../../lib/server/node/operations.ts';
 import { KeyLocator, type RecordKey } from '../../lib/storage/records/record-key.ts';
 import { RecordPages } from '../../lib/storage/replica/record-pages.ts';
@@ -305,7 +305,6 @@ export class ReplicationTestNode {
       },
       rerouteQueue: new RerouteQueue({
         system,
-        coordinatorOf: (slot) => this.deps.ring.coordinatorOf(slot),
         layout: () => this.deps.ring.oldest,
         expectsCoordinator: () => false,
         isChanging: () => this.deps.leadership.isChanging,

@@ -17,8 +17,6 @@ const pollMs = 10;
 
 export interface RerouteQueueDeps {
   readonly system: Pick<System, 'timers'>;
-  /** Returns the slot's coordinator, or undefined if no owner is coordinating. */
-  coordinatorOf(slot: number, isOrdered?: boolean): number | undefined;
   /** The layout version used for routing. Coordinators reject older versions. */
   layout(): number;
   /** True if the slot is expected to have a coordinator again shortly (see `vacancy.ts`). */
@@ -40,7 +38,8 @@ export interface RerouteTicket {
   readonly sinceMs: number;
   /** True if the request never runs without a lease, so it need not await this node's transitions. */
   readonly alwaysLeases?: boolean;
-  readonly isOrdered?: boolean;
+  /** `executorOf` returns undefined if no owner of the slot is coordinating. */
+  readonly coordinators: { executorOf(slot: number): number | undefined };
 }
 
 interface Waiter {
@@ -64,11 +63,11 @@ export class RerouteQueue {
   }
 
   /** True if the request may be sent now without overtaking earlier requests on its slots. */
-  canSend({ alwaysLeases, isOrdered, sequence, slots }: RerouteTicket): boolean {
+  canSend({ alwaysLeases, coordinators, sequence, slots }: RerouteTicket): boolean {
     for (const slot of slots) {
       if (this.#earliest.size > 0 && (this.#earliest.get(slot) ?? sequence) < sequence)
         return false;
-      const coordinator = this.#deps.coordinatorOf(slot, isOrdered);
+      const coordinator = coordinators.executorOf(slot);
       if (coordinator === undefined && this.#deps.expectsCoordinator(slot)) return false;
       if (this.#countOf(slot) === 0) continue;
       if (this.#inFlight[slot * fields + 1] !== (coordinator ?? noCoordinator)) return false;
@@ -80,13 +79,12 @@ export class RerouteQueue {
   }
 
   /** Counts a request that is sent in this tick as in flight until `end`. */
-  begin({ isOrdered, slots }: RerouteTicket): void {
+  begin({ coordinators, slots }: RerouteTicket): void {
     for (const slot of slots) {
       const count = this.#countOf(slot);
       this.#inFlight[slot * fields] = count + 1;
       if (count > 0) continue;
-      this.#inFlight[slot * fields + 1] =
-        this.#deps.coordinatorOf(slot, isOrdered) ?? noCoordinator;
+      this.#inFlight[slot * fields + 1] = coordinators.executorOf(slot) ?? noCoordinator;
       this.#inFlight[slot * fields + 2] = this.#deps.layout();
     }
   }

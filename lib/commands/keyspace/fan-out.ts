@@ -10,7 +10,7 @@
  * was written (rule: write outcomes), so it fails with UNCERTAIN.
  */
 
-import { NotLoadedError, RedisError, StoreError } from '../../base/errors.ts';
+import { isDefiniteFailure, NotLoadedError, RedisError } from '../../base/errors.ts';
 import { Deferred, isPromise, type MaybePromise } from '../../base/maybe-promise.ts';
 import type { Transaction } from '../../replication/transactions/transaction.ts';
 import type { CommandContext } from '../core/command.ts';
@@ -86,12 +86,6 @@ function uncertainIfPartial(failures: readonly unknown[], keysCount: number): un
     `UNCERTAIN ${writtenCount} of ${keysCount} keys written; first error: ` +
       `${toErrorReply(first).text}`,
   );
-}
-
-/** True if the error guarantees that the write was not applied. */
-export function isDefiniteFailure(failure: unknown): boolean {
-  if (failure instanceof StoreError) return failure.code !== 'unknown';
-  return failure instanceof RedisError && failure.code !== 'uncertain';
 }
 
 class FanOut<T> {

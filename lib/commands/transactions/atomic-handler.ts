@@ -22,7 +22,7 @@ import { copyArguments } from '../protocol/arguments.ts';
 import { RelayedResult, toErrorReply } from '../protocol/errors.ts';
 import type { Session } from '../session/session.ts';
 import { BlindWrites } from './blind-writes.ts';
-import { createCrossShardRejection, requireAtomicityWaiver } from './cross-shard.ts';
+import { createCrossShardRejection, isStrictCall, requireAtomicityWaiver } from './cross-shard.ts';
 import { remoteKeyOf, runOnCoordinator } from './key-operations.ts';
 
 /**
@@ -148,6 +148,8 @@ export function createTimeSlicedRunner<T>(
 }
 
 export interface AtomicHandlerOptions {
+  /** True if, outside strict mode, the handler may run without a transaction when that is refused. */
+  readonly maySplit?: boolean;
   /** See `TransactionOptions`. */
   readonly looksUp?: PointLookupMode | undefined;
   /** Returns the destination key of a command whose other keys are only sources. */
@@ -171,7 +173,7 @@ export function atomicHandler(
   handler: Handler,
   keysOf: (args: readonly Buffer[]) => readonly Buffer[],
   crossShard: Handler = handler,
-  { looksUp, targetOf, isForwardable, traits, takesHandle }: AtomicHandlerOptions = {},
+  { looksUp, targetOf, isForwardable, traits, takesHandle, maySplit }: AtomicHandlerOptions = {},
 ): Handler {
   const submit: Handler = (call, borrowedArgs) => {
     let args = borrowedArgs;
@@ -194,6 +196,7 @@ export function atomicHandler(
       traits,
       remote: mayForward ? new RemoteBatch(call, batch, unwrapSingleReply) : undefined,
       target: targetOf && pooledCopy(targetOf(args)),
+      keyByKey: maySplit && !isStrictCall(call) ? () => handler(call, args) : undefined,
       otherwise: () => {
         if (keys.length > 1) requireAtomicityWaiver(call);
         return crossShard(call, copyArguments(args));

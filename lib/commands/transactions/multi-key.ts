@@ -4,14 +4,12 @@
  * in strict mode.
  */
 
-import { hasCode, isUnavailable, StoreError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import {
   andThen,
   Deferred,
   isExpected,
   isPromise,
-  noop,
   runWithCallbacks,
 } from '../../base/maybe-promise.ts';
 import { yieldToEventLoop } from '../../base/runtime/time-slicing.ts';
@@ -21,7 +19,6 @@ import type {
   KeyValues,
   MultiKeyAccess,
 } from '../../replication/operations/coordinator.ts';
-import { NoResponseError } from '../../replication/quorum/quorum-errors.ts';
 import type {
   TransactionOptions,
   TransactionTraits,
@@ -29,7 +26,7 @@ import type {
 import type { CommandContext, Handler } from '../core/command.ts';
 import { RemoteBatch } from '../forwarding/forwarded-batch.ts';
 import { countLookup } from '../keyspace/access.ts';
-import { isDefiniteFailure, writeEach } from '../keyspace/fan-out.ts';
+import { writeEach } from '../keyspace/fan-out.ts';
 import { recordWriteForWait } from '../keyspace/key-effects.ts';
 import { argument, retainArguments } from '../protocol/arguments.ts';
 import {
@@ -44,8 +41,6 @@ import { isStrictCall } from './cross-shard.ts';
 const maxTransactionKeys = 1024;
 /** In a ring, a transaction is replicated in one message. */
 const maxRingWriteBytes = 16 * 1024 * 1024;
-/** While a read waits for its locks, it tries again without them at this interval. */
-const unlockedRetryMs = 80;
 
 const readTraits: TransactionTraits = { declaresAllKeys: true };
 /** For writes of any size and on any keys. */
@@ -86,13 +81,13 @@ export function writeAtomically(
   if (!call.deps.cluster.isMultiNode) {
     return keys.length > maxTransactionKeys
       ? writeInSlices(call, args, write, access)
-      : writeLocally(call, args, write, access);
+      : writeInTransaction(call, args, write);
   }
   const bytes = args.reduce((sum, { length }) => sum + length, 0);
   if (bytes <= maxRingWriteBytes && isOneGroup(call, keys, access))
-    return writeInRing(call, retainArguments(args), write);
+    return writeInTransaction(call, retainArguments(args), write);
   return isStrictCall(call)
-    ? writeInRing(call, retainArguments(args), { ...write, traits: generalTraits })
+    ? writeInTransaction(call, retainArguments(args), { ...write, traits: generalTraits })
     : write.handler(call, args);
 }
 
@@ -110,66 +105,25 @@ function isOneGroup(
   return keys.length <= maxTransactionKeys && access.isAvailableGroup(session.db, keys, session);
 }
 
-function writeInRing(
-  call: CommandContext,
-  args: readonly Buffer[],
-  write: MultiKeyWrite,
-): MaybePromise<Reply> {
-  const { health, settings, system } = call.deps;
-  const sinceMs = system.clock.monotonicMs();
-  return recover(
-    () =>
-      submit(
-        call,
-        () => args,
-        write,
-        (inside) => write.handler(inside, args),
-      ),
-    (error) => {
-      // After a stall, the client may have continued elsewhere (rule: no stale execution).
-      if (health.stalledSince(sinceMs) || isStrictCall(call)) throw error;
-      if (isDefiniteFailure(error)) return write.handler(call, args);
-      // Like SET, an unanswered MSET continues on fallbacks. If they refuse it, it stays uncertain.
-      const isInTime = system.clock.monotonicMs() - sinceMs < settings.number('request-timeout-ms');
-      if (!(error instanceof NoResponseError && write.traits.overwrites && isInTime)) throw error;
-      return recover(
-        () => write.handler(call, args),
-        () => {
-          throw error;
-        },
-      );
-    },
-  );
-}
-
-function writeLocally(
+/** If the transaction is refused, the pipeline may have the keys written one by one. */
+function writeInTransaction(
   call: CommandContext,
   borrowedArgs: readonly Buffer[],
   write: MultiKeyWrite,
-  access: MultiKeyAccess,
 ): MaybePromise<Reply> {
   let args = borrowedArgs;
-  const reply = recover(
-    () =>
-      submit(
-        call,
-        () => args,
-        write,
-        (inside) => write.handler(inside, args),
-      ),
-    (error) => {
-      if (!maySucceedKeyByKey(error)) throw error;
-      return access.ahead(() => write.handler(call, args));
-    },
+  const mustBeAtomic = call.deps.cluster.isMultiNode && isStrictCall(call);
+  const keyByKey = mustBeAtomic ? undefined : () => write.handler(call, args);
+  const reply = submit(
+    call,
+    () => args,
+    write,
+    (inside) => write.handler(inside, args),
+    keyByKey,
   );
-  if (isPromise(reply) && !isExpected(reply)) args = retainArguments(args);
+  if (isPromise(reply) && !isExpected(reply) && !call.deps.cluster.isMultiNode)
+    args = retainArguments(args);
   return reply;
-}
-
-/** True if a single node refused a transaction for a corrupt row, its size or a joining node. */
-function maySucceedKeyByKey(error: unknown): boolean {
-  if (error instanceof StoreError) return error.code === 'corrupt';
-  return hasCode(error, 'aborted') || isUnavailable(error);
 }
 
 /**
@@ -191,7 +145,7 @@ async function writeInSlices(
     const part = [name, ...args.slice(at, at + sliceArguments)];
     const reply = new Deferred<Reply>();
     gates.push(access.lock(argument(args, at)));
-    reply.resolveWith(() => writeLocally(call, part, write, access));
+    reply.resolveWith(() => writeInTransaction(call, part, write));
     gates.push(access.lock(argument(args, at)));
     replies.push(reply);
   }
@@ -226,8 +180,7 @@ export function readAtomically(
   const args = retainArguments(borrowedArgs);
   if (!isGroup) return readLocked(call, args, read);
   const keys = args.slice(1);
-  const readUnlocked = (): MaybePromise<AtomicReadResult> =>
-    access.readGroup(session.db, keys, session.r, call.policy?.strict);
+  const strict = call.policy?.strict;
   const toReply = (result: AtomicReadResult): MaybePromise<Reply> => {
     if (typeof result === 'string')
       return isStrictCall(call) ? readLocked(call, args, read) : read.handler(call, args);
@@ -235,11 +188,14 @@ export function readAtomically(
     return read.toReply(call, result, keys);
   };
   deps.keyspace.prefetch(keys);
-  return andThen(readUnlocked(), (result) => {
+  return andThen(access.readGroup(session.db, keys, session.r, strict), (result) => {
     if (result !== 'contended') return toReply(result);
-    return readContended(call, args, read, readUnlocked).then((outcome) =>
-      typeof outcome === 'object' && 'reply' in outcome ? outcome.reply : toReply(outcome),
-    );
+    const locked = readContended(call, args, read);
+    return access
+      .raceGroupRead(session.db, keys, session.r, strict, locked)
+      .then((outcome) =>
+        typeof outcome === 'object' && 'reply' in outcome ? outcome.reply : toReply(outcome),
+      );
   });
 }
 
@@ -266,47 +222,41 @@ export function isolatedRead(
   handler: Handler,
   keysOf: (args: readonly Buffer[]) => readonly Buffer[],
 ): Handler {
-  const inTransaction = atomicHandler(handler, keysOf);
-  return (call, borrowedArgs) => {
-    if (call.txn !== undefined || !call.deps.cluster.isMultiNode || keysOf(borrowedArgs).length < 2)
-      return handler(call, borrowedArgs);
-    const args = retainArguments(borrowedArgs);
-    return recover(
-      () => inTransaction(call, args),
-      (error) => {
-        if (!isUnavailable(error) || isStrictCall(call)) throw error;
-        return handler(call, args);
-      },
-    );
+  const inTransaction = atomicHandler(handler, keysOf, handler, { maySplit: true });
+  return (call, args) => {
+    const needsTransaction = call.deps.cluster.isMultiNode && keysOf(args).length > 1;
+    return needsTransaction ? inTransaction(call, retainArguments(args)) : handler(call, args);
   };
 }
 
 /**
- * Reads in a transaction, which writers cannot starve. Its locks may depend on a hung node, so
- * unlocked reads continue meanwhile. The result is `contended` if the transaction is refused.
+ * Reads in a transaction, which writers cannot starve. The result is `contended` if the keys must be
+ * read one by one. If the result is resolved from outside, the transaction reads nothing.
  */
 function readContended(
   call: CommandContext,
   args: readonly Buffer[],
   { handler }: MultiKeyRead,
-  readUnlocked: () => MaybePromise<AtomicReadResult>,
 ): Deferred<AtomicReadResult | { readonly reply: Reply }> {
   const outcome = new Deferred<AtomicReadResult | { readonly reply: Reply }>();
   const body = (inside: CommandContext): MaybePromise<Reply> =>
     outcome.pending ? handler(inside, args) : null;
+  const keyByKey = (): Reply => {
+    outcome.resolve('contended');
+    return null;
+  };
   runWithCallbacks(
-    () => submit(call, () => args, { step: 1, traits: readTraits }, body),
+    () =>
+      submit(
+        call,
+        () => args,
+        { step: 1, traits: readTraits },
+        body,
+        isStrictCall(call) ? undefined : keyByKey,
+      ),
     (reply) => outcome.resolve(reply === oversizedReply ? 'too-large' : { reply }),
-    (error) => (isDefiniteFailure(error) ? outcome.resolve('contended') : outcome.reject(error)),
+    (error) => outcome.reject(error),
   );
-  const onResult = (result: AtomicReadResult): void => {
-    if (result === 'contended') call.deps.system.timers.after(unlockedRetryMs, retry);
-    else outcome.resolve(result);
-  };
-  const retry = (): void => {
-    if (outcome.pending) runWithCallbacks(readUnlocked, onResult, noop);
-  };
-  onResult('contended');
   return outcome;
 }
 
@@ -315,6 +265,7 @@ function submit(
   currentArgs: () => readonly Buffer[],
   { step, traits }: Pick<MultiKeyWrite, 'step' | 'traits'>,
   body: (inside: CommandContext) => MaybePromise<Reply>,
+  keyByKey?: () => MaybePromise<Reply>,
 ): MaybePromise<Reply> {
   const { deps, session } = call;
   const { db, r, w } = session;
@@ -333,6 +284,7 @@ function submit(
     recipient: session,
     isReadOnly: traits === readTraits,
     traits,
+    keyByKey,
     plainSets: isPlain
       ? { result: ok, valueAt: (index) => argument(currentArgs(), 2 + 2 * index) }
       : undefined,
@@ -348,18 +300,4 @@ function submit(
   return submitTransaction(call, options, (txn) =>
     txn.once(() => body(contextInTransaction(call, txn))),
   );
-}
-
-/** Calls `onError` if `start` fails before its result is expected (see `Deferred`). */
-function recover(
-  start: () => MaybePromise<Reply>,
-  onError: (error: unknown) => MaybePromise<Reply>,
-): MaybePromise<Reply> {
-  let reply: MaybePromise<Reply>;
-  try {
-    reply = start();
-  } catch (error) {
-    return onError(error);
-  }
-  return isPromise(reply) && !isExpected(reply) ? reply.then(undefined, onError) : reply;
 }

@@ -4,27 +4,26 @@ import { assert } from '../../base/assert.ts';
 import { NotCoordinator } from '../../base/errors.ts';
 import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import { msToClockTicks } from '../../model/causal/hybrid-clock.ts';
-import type { Coordinator } from '../operations/coordinator.ts';
+import { LeaseClient } from '../locks/leases.ts';
+import { LockTable } from '../locks/lock-table.ts';
 import { RequestBatcher } from '../messaging/request-batcher.ts';
-import type { ReplicationComponents } from './ring-reader.ts';
+import type { Coordinator } from '../operations/coordinator.ts';
 import type { Consensus } from '../ordered/consensus.ts';
 import { SlotHoldings } from '../ordered/slot-holdings.ts';
-import type { UnackedPops } from '../pops/unacked-pops.ts';
 import type { DirectCommitDeps } from '../pipeline/commit/direct-commit.ts';
-import { DirectCommit } from '../pipeline/commit/direct-commit.ts';
-import { KeyRequest } from '../pipeline/requests/key-request.ts';
-import { LeaseClient } from '../locks/leases.ts';
-import { LocalCommit } from '../pipeline/commit/local-commit.ts';
-import { LockTable } from '../locks/lock-table.ts';
-import { createRingBackend, createSingleNodeBackend } from './node-transactions.ts';
-import { OrderedCommit } from '../pipeline/commit/ordered-commit.ts';
-import { PendingCommits } from '../quorum/pending-commits.ts';
-import type { PipelineDeps } from '../pipeline/pipeline.ts';
+import type { CommitModesDeps } from '../pipeline/modes/commit-modes.ts';
 import { WritePipeline } from '../pipeline/pipeline.ts';
-import { RequestChain } from '../pipeline/claim/request-chain.ts';
+import { KeyRequest } from '../pipeline/requests/key-request.ts';
+import type { UnackedPops } from '../pops/unacked-pops.ts';
+import { PendingCommits } from '../quorum/pending-commits.ts';
+import type { ReplicationComponents } from './components.ts';
+import { createRingBackend, createSingleNodeBackend } from './node-transactions.ts';
 
 export interface PipelineComponents
-  extends Pick<PipelineDeps, 'forwarder' | 'locks' | 'quorum' | 'isSingleNode' | 'holdsOnlyCopy'> {
+  extends Pick<
+    CommitModesDeps,
+    'forwarder' | 'locks' | 'quorum' | 'isSingleNode' | 'holdsOnlyCopy'
+  > {
   /** Runs the operations that a transaction cannot run on its own records. */
   readonly outside: Coordinator;
   readonly unackedPops: Pick<
@@ -59,25 +58,16 @@ export function createPipeline(
     ...components,
     commitMessages: new RequestBatcher(node, peerKinds.commit),
     pendingCommits: new PendingCommits(),
-    chain: new RequestChain(),
     claimed: new LockTable(),
     holdings: new SlotHoldings(components.consensus.proposer),
     records: replica.staging,
     secondRound,
   };
-  const direct = new DirectCommit(deps);
   const pipeline: WritePipeline = new WritePipeline({
     ...deps,
     leases: new LeaseClient(deps, components.locks),
-    backends: {
-      singleNode: createSingleNodeBackend(node, components.outside),
-      ring: createRingBackend(node, components.outside, components.unackedPops),
-    },
-    commits: {
-      singleNode: new LocalCommit(deps),
-      ring: direct,
-      ordered: new OrderedCommit(deps, direct),
-    },
+    singleNodeBackend: createSingleNodeBackend(node, components.outside),
+    ringBackend: createRingBackend(node, components.outside, components.unackedPops),
   });
   return pipeline;
 }

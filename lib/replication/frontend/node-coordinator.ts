@@ -4,7 +4,7 @@
  */
 
 import { pooledCopy } from '../../base/bytes.ts';
-import type { MaybePromise } from '../../base/maybe-promise.ts';
+import type { Deferred, MaybePromise } from '../../base/maybe-promise.ts';
 import { andThen } from '../../base/maybe-promise.ts';
 import type { Timers } from '../../base/runtime/interfaces.ts';
 import type { Record } from '../../model/causal/record.ts';
@@ -12,6 +12,9 @@ import type { VersionVector } from '../../model/causal/version-vector.ts';
 import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import type { Element } from '../../storage/engine/element-keys.ts';
 import type { KeyLocator } from '../../storage/records/record-key.ts';
+import type { LockTable } from '../locks/lock-table.ts';
+import { keyLockId } from '../locks/lock-table.ts';
+import { LockedSnapshot } from '../locks/locked-snapshot.ts';
 import type {
   AtomicReadResult,
   Coordinator,
@@ -35,9 +38,6 @@ import type { Quorum } from '../operations/quorum-policy.ts';
 import { defaultPolicy } from '../operations/quorum-policy.ts';
 import type { KeyWrite } from '../pipeline/requests/key-request.ts';
 import { KeyRequest } from '../pipeline/requests/key-request.ts';
-import type { LockTable } from '../locks/lock-table.ts';
-import { keyLockId } from '../locks/lock-table.ts';
-import { LockedSnapshot } from '../locks/locked-snapshot.ts';
 import type { RequestOrigin } from '../pipeline/requests/write-request.ts';
 
 export interface NodeCoordinatorDeps {
@@ -123,6 +123,16 @@ export class NodeCoordinator implements Coordinator, MultiKeyAccess {
     return this.#deps.ring.readGroup(db, keys, r, strict);
   }
 
+  raceGroupRead<T>(
+    db: number,
+    keys: readonly Buffer[],
+    r: number | undefined,
+    strict: boolean | undefined,
+    locked: Deferred<AtomicReadResult | T>,
+  ): Deferred<AtomicReadResult | T> {
+    return this.#deps.ring.raceGroupRead(db, keys, r, strict, locked);
+  }
+
   openSnapshot(db: number, keys: readonly Buffer[], timers: Timers): MaybePromise<KeySnapshot> {
     const { locator, locks } = this.#deps;
     const snapshot = new LockedSnapshot(
@@ -136,10 +146,6 @@ export class NodeCoordinator implements Coordinator, MultiKeyAccess {
   lock(key: Buffer): MaybePromise<() => void> {
     const { locator, locks } = this.#deps;
     return locks.lock([keyLockId(locator.hashOf(key))]);
-  }
-
-  ahead<T>(start: () => T): T {
-    return this.#deps.locks.ahead(start);
   }
 
   /**

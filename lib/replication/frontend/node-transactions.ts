@@ -6,15 +6,20 @@ import { majorityOf } from '../../cluster/membership/paxos.ts';
 import { singleNodeCounters } from '../../model/causal/counter-writes.ts';
 import { slotOf } from '../../model/ring/slots.ts';
 import type { KeyLocator } from '../../storage/records/record-key.ts';
-import type {
-  Coordinator,
-  KeysCoordinator,
-  QuorumOverrides,
-} from '../operations/coordinator.ts';
-import type { OperationSettings } from '../quorum/deps.ts';
+import { distinctSlots } from '../../storage/records/record-key.ts';
+import type { Coordinator, KeysCoordinator, QuorumOverrides } from '../operations/coordinator.ts';
 import { defaultPolicy } from '../operations/quorum-policy.ts';
+import type { WritePipeline } from '../pipeline/pipeline.ts';
+import { sloppyFallbacks } from '../pipeline/requests/sloppy-quorum.ts';
+import { TransactionRequest } from '../pipeline/requests/transaction-request.ts';
+import {
+  canSpanGroups,
+  chooseExecutor,
+  haveQuorums,
+} from '../pipeline/route/transaction-routing.ts';
+import type { UnackedPops } from '../pops/unacked-pops.ts';
+import type { OperationSettings } from '../quorum/deps.ts';
 import { chooseFlushTimestamp } from '../replicator/ring-flush.ts';
-import type { ReplicationComponents } from './ring-reader.ts';
 import { watchCounterContexts } from '../transactions/counter-contexts.ts';
 import type { KeyOwnersView } from '../transactions/emptied-keys.ts';
 import type {
@@ -24,12 +29,7 @@ import type {
   TransactionOptions,
 } from '../transactions/transaction.ts';
 import type { TransactionBackend } from '../transactions/transaction-backend.ts';
-import type { UnackedPops } from '../pops/unacked-pops.ts';
-import type { WritePipeline } from '../pipeline/pipeline.ts';
-import { sloppyFallbacks } from '../pipeline/requests/sloppy-quorum.ts';
-import { TransactionRequest } from '../pipeline/requests/transaction-request.ts';
-import { canSpanGroups, chooseExecutor, haveQuorums } from '../pipeline/route/transaction-routing.ts';
-import { distinctSlots } from '../pipeline/requests/write-request.ts';
+import type { ReplicationComponents } from './components.ts';
 
 export interface NodeTransactionsDeps {
   readonly locator: KeyLocator;

@@ -1,29 +1,22 @@
 /** Reads in a multi-node ring. Any node accepts any read and coordinates it itself (Dynamo 4.4). */
 
-import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
-import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
-import type { System } from '../../base/runtime/interfaces.ts';
-import type { WaitTracker } from '../../base/runtime/wait-tracker.ts';
-import type { FullDisks } from '../../cluster/leadership/full-disks.ts';
-import type { InFlight } from '../../cluster/leadership/in-flight.ts';
-import type { FailedPeerDrain } from '../../cluster/leadership/peer-drain.ts';
-import type { RerouteQueue } from '../../cluster/leadership/reroute-queue.ts';
-import type { RingView } from '../../cluster/leadership/ring-view.ts';
-import type { Transport } from '../../cluster/transport/transport.ts';
-import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
+import {
+  andThen,
+  type Deferred,
+  type MaybePromise,
+  noop,
+  runWithCallbacks,
+} from '../../base/maybe-promise.ts';
 import type { Record } from '../../model/causal/record.ts';
 import { isSameSet } from '../../model/ring/preference-list.ts';
 import { slotOf } from '../../model/ring/slots.ts';
 import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import type { Element } from '../../storage/engine/element-keys.ts';
-import type { Store } from '../../storage/engine/store.ts';
-import type { KeyLocator, RecordKey } from '../../storage/records/record-key.ts';
-import type { HintStore } from '../../storage/replica/hint-store.ts';
-import type { Replica } from '../../storage/replica/replica.ts';
+import type { RecordKey } from '../../storage/records/record-key.ts';
 import { clusterDatabase } from '../../storage/replica/rows/slot-counts.ts';
-import type { KeyScanner } from '../../storage/replica/scanner.ts';
-import type { AcceptorStore } from '../ordered/acceptor-store.ts';
-import type { Failover } from '../ordered/failover.ts';
+import { explainKey } from '../inspection/explain.ts';
+import { countKeyReplicas } from '../inspection/key-replica-count.ts';
+import { countSlotReplicas } from '../inspection/slot-replica-count.ts';
 import type {
   AtomicReadResult,
   DatabaseCounts,
@@ -37,79 +30,19 @@ import type {
   QuorumOverrides,
   ReadOptions,
 } from '../operations/coordinator.ts';
-import type { DamageTracker } from '../quorum/damage-tracker.ts';
-import type { LeadershipView, OperationSettings, SlotHashes, TermsView } from '../quorum/deps.ts';
-import type { ExpiryBarrier } from '../quorum/expiry-barrier.ts';
-import type { OperationCounts } from '../operations/operation-counts.ts';
 import type { Quorum } from '../operations/quorum-policy.ts';
 import { usesOrderedCommit } from '../operations/quorum-policy.ts';
 import { ownerRoutes } from '../quorum/routes.ts';
-import type { SloppyWriteTracker } from '../quorum/sloppy-write-tracker.ts';
-import type { Throttle } from '../pipeline/admit/throttle.ts';
-import type { TimeoutQueue } from '../messaging/timeout-queue.ts';
-import type { UnreplicatedTransactions } from '../quorum/unreplicated-transactions.ts';
-import { explainKey } from '../inspection/explain.ts';
-import { countKeyReplicas } from '../inspection/key-replica-count.ts';
-import type { MasterSlots } from '../scans/master-slots.ts';
 import { AtomicReads } from '../reads/atomic-reads.ts';
 import { countSiblings, type DigestReads } from '../reads/digest-reads.ts';
 import { emptyUpdate, readStrictly } from '../reads/strict-read.ts';
 import { flushRing } from '../replicator/ring-flush.ts';
+import type { MasterSlots } from '../scans/master-slots.ts';
 import { countRingKeys, randomKeyOfRing, scanRing } from '../scans/ring-scan.ts';
-import { countSlotReplicas } from '../inspection/slot-replica-count.ts';
+import type { ReplicationComponents } from './components.ts';
 
-/** The components of a node that its readers and its write pipeline share. */
-export interface ReplicationComponents {
-  readonly system: System;
-  readonly store: Store;
-  readonly damage: DamageTracker;
-  readonly acceptorStore: AcceptorStore;
-  readonly failover: Failover;
-  readonly fullDisks: Pick<FullDisks, 'isFull'>;
-  readonly sloppyWrites: SloppyWriteTracker;
-  readonly transport: Transport;
-  readonly ring: RingView;
-  readonly replica: Replica;
-  readonly hints: HintStore;
-  readonly scanner: KeyScanner;
-  readonly trees: SlotHashes;
-  readonly locator: KeyLocator;
-  readonly counts: OperationCounts;
-  /** A hash keyed with the ring key, so that clients cannot craft digest collisions. */
-  readonly mac: (bytes: Buffer) => Buffer;
-  /** Returns the highest timestamp that this node has seen. */
-  readonly newestTimestamp: () => Timestamp;
-  /** Fetches and adopts the layouts of a member that has a newer one. */
-  readonly catchUp: (member: number) => MaybePromise<void>;
-  readonly settings: () => OperationSettings;
-  /** Paces background work. */
-  readonly background: AdmissionController;
-  readonly expiries: ExpiryBarrier;
-  readonly longWaits: WaitTracker;
-  /** Limits the concurrent operations of this node's clients. */
-  readonly throttle: Throttle;
-  /** All operations in flight on this node, for clients and for peers. */
-  readonly inFlight: InFlight;
-  /**
-   * Writes that this node is coordinating and that have not reached W replicas yet
-   * (`retirement.ts`).
-   */
-  readonly decisions: InFlight;
-  /** The forwarded requests in flight, both sent and received. See `LeadershipDeps`. */
-  readonly forwardedTransactions: InFlight;
-  readonly unreplicated: UnreplicatedTransactions;
-  readonly lastMessages: Pick<FailedPeerDrain, 'hasRecentDisconnect' | 'allDrained'>;
-  /** Reports which other members act as coordinators. */
-  readonly terms: TermsView;
-  /** Reports whether this node acts as a coordinator. */
-  readonly leadership: LeadershipView;
-  /** Preserves the order of requests forwarded to other coordinators. */
-  readonly rerouteQueue: RerouteQueue;
-  /** Timers for hedged requests, which fire after the response time of a healthy node. */
-  readonly hedge: TimeoutQueue;
-  /** Timers that fire after `request-timeout-ms`. */
-  readonly deadline: TimeoutQueue;
-}
+/** While a read waits for its locks, it tries again without them at this interval. */
+const contendedRetryMs = 80;
 
 export interface RingReaderOptions {
   /** True for reads that are part of an admitted command, which could deadlock in the throttle. */
@@ -211,6 +144,26 @@ export class RingReader implements KeyspaceReader, GroupReader {
     counts.reads += keys.length;
     const recordKeys = keys.map((key) => locator.locate(db, key));
     return this.#atomicReads.read(recordKeys, r ?? this.quorum(db).r);
+  }
+
+  raceGroupRead<T>(
+    db: number,
+    keys: readonly Buffer[],
+    r: number | undefined,
+    strict: boolean | undefined,
+    locked: Deferred<AtomicReadResult | T>,
+  ): Deferred<AtomicReadResult | T> {
+    const { timers } = this.#deps.system;
+    const onResult = (result: AtomicReadResult): void => {
+      if (result === 'contended') timers.after(contendedRetryMs, retry);
+      else locked.resolve(result);
+    };
+    const retry = (): void => {
+      if (locked.pending)
+        runWithCallbacks(() => this.readGroup(db, keys, r, strict), onResult, noop);
+    };
+    timers.after(contendedRetryMs, retry);
+    return locked;
   }
 
   #run<T>({ slot }: RecordKey, start: () => MaybePromise<T>): MaybePromise<T> {

@@ -8,11 +8,11 @@ import type { InFlight } from '../../cluster/leadership/in-flight.ts';
 import { estimateWorkMs, postponedPollMs } from '../../cluster/transport/busy-periods.ts';
 import type { PeerId, Transport } from '../../cluster/transport/transport.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
+import { distinctSlots } from '../../storage/records/record-key.ts';
 import type { LeaseGrant } from './lease-messages.ts';
 import type { TimeLimit } from './leases.ts';
 import { leaseMs, reclaimMs } from './leases.ts';
 import type { LockTable } from './lock-table.ts';
-import { distinctSlots } from '../pipeline/requests/write-request.ts';
 
 interface LeaseGrantorDeps extends TimeLimit {
   readonly system: System;

@@ -15,15 +15,12 @@ import { noop } from '../../base/maybe-promise.ts';
 import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import { PeerError } from '../../cluster/transport/transport.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
+import { distinctSlots } from '../../storage/records/record-key.ts';
 import type { StagedRow } from '../../storage/replica/record-store.ts';
-import type {
-  LeadershipView,
-  OperationSettings,
-  PeerCallDeps,
-} from '../quorum/deps.ts';
 import type { RequestBatcher } from '../messaging/request-batcher.ts';
+import type { LeadershipView, OperationSettings, PeerCallDeps } from '../quorum/deps.ts';
+import type { Coordinators } from '../quorum/routes.ts';
 import { ownerRoutes } from '../quorum/routes.ts';
-import type { Failover } from '../ordered/failover.ts';
 import {
   decodeLeaseResponse,
   encodeLeaseExtension,
@@ -32,7 +29,6 @@ import {
   encodeLeaseRequest,
 } from './lease-messages.ts';
 import type { LockTable } from './lock-table.ts';
-import { distinctSlots } from '../pipeline/requests/write-request.ts';
 
 /** Maximum time for which a holder may use a lease without renewing it. */
 const maxLeaseMs = 500;
@@ -68,7 +64,6 @@ interface LeaseTerm {
 interface LeaseDeps extends PeerCallDeps {
   readonly commitMessages: Pick<RequestBatcher, 'flush'>;
   readonly leadership: LeadershipView;
-  readonly failover: Pick<Failover, 'coordinatorOf' | 'untilSilent'>;
 }
 
 export class LeaseClient {
@@ -80,8 +75,8 @@ export class LeaseClient {
     this.#locks = locks;
   }
 
-  async acquire(recordKeys: readonly RecordKey[], isOrdered = false): Promise<Lease> {
-    const lease = new Lease(this.#deps, this.#locks, isOrdered);
+  async acquire(recordKeys: readonly RecordKey[], coordinators: Coordinators): Promise<Lease> {
+    const lease = new Lease(this.#deps, this.#locks, coordinators);
     try {
       await lease.acquire(recordKeys);
     } catch (error) {
@@ -98,7 +93,7 @@ export class Lease {
   id = 0;
   readonly #deps: LeaseDeps;
   readonly #locks: LockTable;
-  readonly #isOrdered: boolean;
+  readonly #coordinators: Coordinators;
   /** The grantor of each slot. */
   readonly #grantors = new Map<number, number>();
   readonly #terms = new Map<number, LeaseTerm>();
@@ -108,10 +103,10 @@ export class Lease {
   /** The batch and its unfinished cross-group commits. */
   #users = 1;
 
-  constructor(deps: LeaseDeps, locks: LockTable, isOrdered: boolean) {
+  constructor(deps: LeaseDeps, locks: LockTable, coordinators: Coordinators) {
     this.#deps = deps;
     this.#locks = locks;
-    this.#isOrdered = isOrdered;
+    this.#coordinators = coordinators;
   }
 
   async acquire(recordKeys: readonly RecordKey[]): Promise<void> {
@@ -204,11 +199,11 @@ export class Lease {
   }
 
   #assignGrantors(recordKeys: readonly RecordKey[]): Map<number, RecordKey[]> {
-    const { failover, ring, system } = this.#deps;
+    const { ring, system } = this.#deps;
     const byGrantor = new Map<number, RecordKey[]>();
     for (const recordKey of recordKeys) {
       const grantor =
-        (this.#isOrdered ? failover : ring).coordinatorOf(recordKey.slot) ??
+        this.#coordinators.coordinatorOf(recordKey.slot) ??
         ownerRoutes(this.#deps, recordKey)[0] ??
         ring.self;
       this.#grantors.set(recordKey.slot, grantor);
@@ -221,12 +216,12 @@ export class Lease {
   }
 
   async #request(grantor: number, kind: number, body: Buffer): Promise<void> {
-    const { failover, ring, transport, settings, system } = this.#deps;
+    const { ring, transport, settings, system } = this.#deps;
     const askedAtMs = system.clock.monotonicMs();
     if (!this.#asked.has(grantor)) this.#asked.set(grantor, false);
     try {
       const call = transport.call(ring.idOf(grantor), kind, body, settings().timeoutMs);
-      const answer = this.#isOrdered ? failover.untilSilent(grantor, call) : call;
+      const answer = this.#coordinators.watch(grantor, call);
       const { waitedMs, extraMs } = await answer.then(decodeLeaseResponse);
       if (this.#terms.has(grantor) || this.#users === 0) return;
       // Renewals begin at once, because the next grantor may keep this node waiting.

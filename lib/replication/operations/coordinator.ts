@@ -7,7 +7,7 @@
  * which is thrown if the call completes synchronously and rejects the promise otherwise.
  */
 
-import type { MaybePromise } from '../../base/maybe-promise.ts';
+import type { Deferred, MaybePromise } from '../../base/maybe-promise.ts';
 import type { Timers } from '../../base/runtime/interfaces.ts';
 import type { Record } from '../../model/causal/record.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
@@ -152,6 +152,17 @@ export interface GroupReader {
     r: number | undefined,
     strict?: boolean,
   ): MaybePromise<AtomicReadResult>;
+  /**
+   * Repeats `readGroup` while `locked`, a read under locks, is pending, because those locks may depend
+   * on a hung node. The first conclusive result resolves `locked`, which is returned.
+   */
+  raceGroupRead<T>(
+    db: number,
+    keys: readonly Buffer[],
+    r: number | undefined,
+    strict: boolean | undefined,
+    locked: Deferred<AtomicReadResult | T>,
+  ): Deferred<AtomicReadResult | T>;
 }
 
 /** The values that a list of keys had at one time. */
@@ -167,8 +178,6 @@ export interface MultiKeyAccess extends GroupReader {
   openSnapshot(db: number, keys: readonly Buffer[], timers: Timers): MaybePromise<KeySnapshot>;
   /** Queues for the key's lock, and returns a function that releases it. */
   lock(key: Buffer): MaybePromise<() => void>;
-  /** The single-key writes that `start` submits go ahead of the requests waiting for their keys. */
-  ahead<T>(start: () => T): T;
 }
 
 export interface Coordinator {

@@ -13,8 +13,9 @@ import { Deferred, noop } from '../../base/maybe-promise.ts';
 import type { PeerHealth } from '../../cluster/membership/peer-health.ts';
 import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import { PeerError } from '../../cluster/transport/transport.ts';
-import type { PeerCallDeps } from '../quorum/deps.ts';
 import { callMember } from '../messaging/outbox.ts';
+import type { PeerCallDeps } from '../quorum/deps.ts';
+import type { Coordinators } from '../quorum/routes.ts';
 
 const askPeriodMs = 200;
 const avoidMs = 500;
@@ -28,7 +29,7 @@ export interface FailoverDeps extends PeerCallDeps {
   readonly health: Pick<PeerHealth, 'isSilent' | 'onSilent'>;
 }
 
-export class Failover {
+export class Failover implements Coordinators {
   readonly #deps: FailoverDeps;
   readonly #avoided = new Set<number>();
   /** Cached reachability reports, keyed by the reporting member and its target. */
@@ -83,7 +84,7 @@ export class Failover {
   }
 
   /** Returns a call that also fails when the member falls silent. */
-  untilSilent(member: number, call: Deferred<Buffer>): Deferred<Buffer> {
+  watch(member: number, call: Deferred<Buffer>): Deferred<Buffer> {
     // A silent member is chosen only as a last resort, so wait for the full timeout.
     if (this.#deps.health.isSilent(member)) return call;
     const watched = new Deferred<Buffer>();

@@ -22,3 +22,8 @@ export class NoResponseError extends RedisError {
     this.mayHaveExecuted = wasSent;
   }
 }
+
+/** Thrown by a commit that cannot reach W until a newly joined node is up. */
+export const newMemberNotReadyError: RedisError = new RedisError(
+  'CLUSTERDOWN a new member has not come up yet',
+);

@@ -7,8 +7,37 @@
  * brief silence would send writes to different owners.
  */
 
+import type { Deferred } from '../../base/maybe-promise.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
+
+/** A commit mode's view of which members coordinate, and of when one of them has failed. */
+export interface Coordinators {
+  /** The member that holds the slot's lock. */
+  coordinatorOf(slot: number): number | undefined;
+  /** The member to which requests on the slot are sent. */
+  executorOf(slot: number): number | undefined;
+  /** False if requests should avoid the member although it is not marked down. */
+  isResponsive(member: number): boolean;
+  /** Returns a call that also fails if the mode gives up on the member. */
+  watch(member: number, call: Deferred<Buffer>): Deferred<Buffer>;
+}
+
+/** Relies on each coordinator until it steps down or is marked down. */
+export function announcedCoordinators(ring: Pick<RingView, 'coordinatorOf'>): Coordinators {
+  const coordinatorOf = (slot: number): number | undefined => ring.coordinatorOf(slot);
+  return {
+    coordinatorOf,
+    executorOf: coordinatorOf,
+    isResponsive: () => true,
+    watch: (_, call) => call,
+  };
+}
+
+/** True if some keys are not owned by every member. */
+export function hasRemoteKeys(ring: RingView): boolean {
+  return ring.active.length > ring.n;
+}
 
 /**
  * Returns the candidate coordinators of a read-modify-write, best first. Only owners qualify, since

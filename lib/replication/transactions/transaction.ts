@@ -17,11 +17,7 @@ import type { Fold } from '../../model/counters/folding.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { PointLookupMode } from '../../storage/replica/point-lookup.ts';
-import type {
-  Coordinator,
-  KeysCoordinator,
-  QuorumOverrides,
-} from '../operations/coordinator.ts';
+import type { Coordinator, KeysCoordinator, QuorumOverrides } from '../operations/coordinator.ts';
 import type { QuorumPolicy } from '../operations/quorum-policy.ts';
 import type { RequestIdentity } from '../operations/request-identity.ts';
 import type { KeyElements } from './key-elements.ts';
@@ -231,6 +227,8 @@ export interface TransactionOptions<T = unknown> {
    * then store the values without running it.
    */
   readonly plainSets?: { readonly result: T; valueAt(index: number): Buffer } | undefined;
+  /** Produces the result without atomicity, if the transaction is refused and its keys may not be. */
+  readonly keyByKey?: (() => MaybePromise<T>) | undefined;
   /** Produces the result if no reachable node can run the transaction. */
   readonly otherwise?: (() => MaybePromise<T>) | undefined;
 }

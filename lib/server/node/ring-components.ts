@@ -31,17 +31,17 @@ import type { RingClock } from '../../cluster/membership/ring-clock.ts';
 import type { LayoutProgress, Topology } from '../../cluster/membership/topology.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
 import type { MerkleTrees } from '../../replication/antientropy/merkle-trees.ts';
-import { DamageTracker } from '../../replication/quorum/damage-tracker.ts';
-import { ExpiryBarrier } from '../../replication/quorum/expiry-barrier.ts';
-import type { OperationCounts } from '../../replication/operations/operation-counts.ts';
-import { SloppyWriteTracker } from '../../replication/quorum/sloppy-write-tracker.ts';
-import { Throttle } from '../../replication/pipeline/admit/throttle.ts';
-import { TimeoutQueue } from '../../replication/messaging/timeout-queue.ts';
-import { UnreplicatedTransactions } from '../../replication/quorum/unreplicated-transactions.ts';
-import type { ReplicationComponents } from '../../replication/frontend/ring-reader.ts';
+import type { ReplicationComponents } from '../../replication/frontend/components.ts';
 import { readStartupBatchNumber } from '../../replication/handoff/node-rebuild.ts';
+import { TimeoutQueue } from '../../replication/messaging/timeout-queue.ts';
+import type { OperationCounts } from '../../replication/operations/operation-counts.ts';
 import { AcceptorStore } from '../../replication/ordered/acceptor-store.ts';
 import { Failover } from '../../replication/ordered/failover.ts';
+import { Throttle } from '../../replication/pipeline/admit/throttle.ts';
+import { DamageTracker } from '../../replication/quorum/damage-tracker.ts';
+import { ExpiryBarrier } from '../../replication/quorum/expiry-barrier.ts';
+import { SloppyWriteTracker } from '../../replication/quorum/sloppy-write-tracker.ts';
+import { UnreplicatedTransactions } from '../../replication/quorum/unreplicated-transactions.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import { deletedRecordsCounter } from '../../storage/records/counters.ts';
 import { KeyLocator } from '../../storage/records/record-key.ts';
@@ -287,8 +287,6 @@ function assembleComponents(deps: RingComponentsDeps, created: CreatedComponents
     }),
     rerouteQueue: new RerouteQueue({
       system,
-      coordinatorOf: (slot, isOrdered) =>
-        isOrdered ? failover.executorOf(slot) : ring.coordinatorOf(slot),
       layout: () => ring.oldest,
       expectsCoordinator: (slot) => expectsCoordinator(created, slot),
       isChanging: () => created.leadership.isChanging,

@@ -234,3 +234,8 @@ export function distinctKeys(recordKeys: readonly RecordKey[]): readonly RecordK
   if (length < 2 || (length <= pairwiseLimit && recordKeys.every(hasOwnHash))) return recordKeys;
   return [...new Map(recordKeys.map((recordKey) => [recordKey.id, recordKey])).values()];
 }
+
+export function distinctSlots(recordKeys: readonly RecordKey[]): readonly number[] {
+  const only = recordKeys.length === 1 ? recordKeys[0] : undefined;
+  return only === undefined ? [...new Set(recordKeys.map(({ slot }) => slot))] : [only.slot];
+}

@@ -11,7 +11,6 @@ function createHarness() {
   const own = { isChanging: false };
   const queue = new RerouteQueue({
     system: time.system(),
-    coordinatorOf: () => ring.coordinator,
     layout: () => ring.layout,
     expectsCoordinator: () => ring.isFilledSoon,
     isChanging: () => own.isChanging,
@@ -24,7 +23,8 @@ function createHarness() {
   let sequence = 0;
   const ticketFor = (slots: readonly number[]): RerouteTicket => {
     sequence += 1;
-    return { sequence, slots, sinceMs: time.system().clock.monotonicMs() };
+    const coordinators = { executorOf: () => ring.coordinator };
+    return { coordinators, sequence, slots, sinceMs: time.system().clock.monotonicMs() };
   };
   const send = (ticket: RerouteTicket): Deferred<void> => {
     const reply = new Deferred<void>();

@@ -5,6 +5,10 @@ import { InFlight } from '../../../lib/cluster/leadership/in-flight.ts';
 import { BusyPeriods } from '../../../lib/cluster/transport/busy-periods.ts';
 import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
 import type { PeerRequestHandler } from '../../../lib/cluster/transport/transport.ts';
+import {
+  type SharedTransactionState,
+  TransactionService,
+} from '../../../lib/replication/frontend/transaction-service.ts';
 import { LeaseGrantor } from '../../../lib/replication/locks/lease-grantor.ts';
 import {
   encodeLeaseId,
@@ -13,10 +17,7 @@ import {
 } from '../../../lib/replication/locks/lease-messages.ts';
 import { LeaseClient } from '../../../lib/replication/locks/leases.ts';
 import { LockTable } from '../../../lib/replication/locks/lock-table.ts';
-import {
-  type SharedTransactionState,
-  TransactionService,
-} from '../../../lib/replication/frontend/transaction-service.ts';
+import { announcedCoordinators } from '../../../lib/replication/quorum/routes.ts';
 import { KeyLocator } from '../../../lib/storage/records/record-key.ts';
 import { ManualTime } from '../../support/manual-time.ts';
 import { ReplicationHarness } from '../replication-harness.ts';
@@ -160,7 +161,7 @@ describe('an acquired lease', () => {
     const lease = await new LeaseClient(
       { ...deps, leadership, transport, commitMessages },
       new LockTable(),
-    ).acquire([recordKey]);
+    ).acquire([recordKey], announcedCoordinators(deps.ring));
     for (const listener of listeners) listener();
     lease.release();
     expect(sent).to.deep.equal([

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { Deferred } from '../../../lib/base/maybe-promise.ts';
-import type { ReplicationComponents } from '../../../lib/replication/frontend/ring-reader.ts';
-import type { PoppedElements } from '../../../lib/replication/transactions/key-elements.ts';
+import type { ReplicationComponents } from '../../../lib/replication/frontend/components.ts';
 import { UnackedPops } from '../../../lib/replication/pops/unacked-pops.ts';
+import type { PoppedElements } from '../../../lib/replication/transactions/key-elements.ts';
 import { KeyLocator } from '../../../lib/storage/records/record-key.ts';
 import { ManualTime } from '../../support/manual-time.ts';
 

@@ -1,20 +1,21 @@
 /** A harness for single-node transactions, on a real replica with a simulated disk. */
 
+import { expect } from 'chai';
 import { emptyBytes } from '../../../lib/base/bytes.ts';
 import { type MaybePromise, noop } from '../../../lib/base/maybe-promise.ts';
 import type { RingView } from '../../../lib/cluster/leadership/ring-view.ts';
+import type { ReplicationComponents } from '../../../lib/replication/frontend/components.ts';
+import { createPipeline } from '../../../lib/replication/frontend/create-pipeline.ts';
+import { NodeCoordinator } from '../../../lib/replication/frontend/node-coordinator.ts';
+import { SingleNodeReader } from '../../../lib/replication/frontend/single-node-reader.ts';
+import { LockTable } from '../../../lib/replication/locks/lock-table.ts';
 import type { Coordinator } from '../../../lib/replication/operations/coordinator.ts';
 import { OperationCounts } from '../../../lib/replication/operations/operation-counts.ts';
-import type { ReplicationComponents } from '../../../lib/replication/frontend/ring-reader.ts';
-import { SingleNodeReader } from '../../../lib/replication/frontend/single-node-reader.ts';
 import type { Consensus } from '../../../lib/replication/ordered/consensus.ts';
-import { createPipeline } from '../../../lib/replication/frontend/create-pipeline.ts';
-import type { Forwarder } from '../../../lib/replication/pipeline/route/forwarder.ts';
-import { LockTable } from '../../../lib/replication/locks/lock-table.ts';
-import { NodeCoordinator } from '../../../lib/replication/frontend/node-coordinator.ts';
-import type { WritePipeline } from '../../../lib/replication/pipeline/pipeline.ts';
 import type { QuorumLoader } from '../../../lib/replication/pipeline/load/quorum-loader.ts';
+import type { WritePipeline } from '../../../lib/replication/pipeline/pipeline.ts';
 import { TransactionRequest } from '../../../lib/replication/pipeline/requests/transaction-request.ts';
+import type { Forwarder } from '../../../lib/replication/pipeline/route/forwarder.ts';
 import type { Transaction } from '../../../lib/replication/transactions/transaction.ts';
 import { KeyLocator } from '../../../lib/storage/records/record-key.ts';
 import type { Replica } from '../../../lib/storage/replica/replica.ts';
@@ -79,7 +80,11 @@ export class LocalTransactionHarness {
         locator,
         locks,
         singleNode: reader,
-        ring: Object.assign(reader, { isAvailableGroup: () => false, readGroup: () => [] }),
+        ring: Object.assign(reader, {
+          isAvailableGroup: () => false,
+          readGroup: () => [],
+          raceGroupRead: () => expect.fail('a single node has no groups'),
+        }),
         isSingleNode,
         submit: (request) => pipeline.submit(request),
       },

@@ -3,17 +3,16 @@
  * slots, and answers the requests that an earlier attempt has committed (rule: receipts).
  */
 
+import { assert } from '../../../base/assert.ts';
 import { NotCoordinator, RedisError } from '../../../base/errors.ts';
 import { runWithCallbacks } from '../../../base/maybe-promise.ts';
 import type { System } from '../../../base/runtime/interfaces.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import { majorityOf } from '../../../cluster/membership/paxos.ts';
-import type { RecordKey } from '../../../storage/records/record-key.ts';
+import { distinctSlots } from '../../../storage/records/record-key.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
-import type { DamageTracker } from '../../quorum/damage-tracker.ts';
-import type { OperationSettings, TermsView } from '../../quorum/deps.ts';
+import type { LockTable } from '../../locks/lock-table.ts';
 import type { OperationCounts } from '../../operations/operation-counts.ts';
-import { tooFewReplicasError, uncertainWriteError } from '../../quorum/quorum-errors.ts';
 import type { RequestId, RequestIdentity } from '../../operations/request-identity.ts';
 import { CommittedEarlier, requestIdText } from '../../operations/request-identity.ts';
 import type { Claim } from '../../ordered/acceptor-core.ts';
@@ -26,13 +25,14 @@ import type { Receipt } from '../../ordered/receipt-log.ts';
 import { decodeReceipts } from '../../ordered/receipt-log.ts';
 import { RoundFailure } from '../../ordered/round.ts';
 import type { SlotHoldings } from '../../ordered/slot-holdings.ts';
+import type { DamageTracker } from '../../quorum/damage-tracker.ts';
+import type { OperationSettings, TermsView } from '../../quorum/deps.ts';
+import type { PendingCommits } from '../../quorum/pending-commits.ts';
+import { tooFewReplicasError, uncertainWriteError } from '../../quorum/quorum-errors.ts';
 import type { Batch } from '../requests/batch.ts';
 import { needsDirectCommit } from '../requests/ordering.ts';
-import type { LockTable } from '../../locks/lock-table.ts';
-import { OrderedState } from './ordered-state.ts';
-import type { PendingCommits } from '../../quorum/pending-commits.ts';
 import type { Doubt, WriteRequest } from '../requests/write-request.ts';
-import { distinctSlots } from '../requests/write-request.ts';
+import { OrderedState } from './ordered-state.ts';
 
 export interface ClaimerDeps {
   readonly consensus: Consensus;
@@ -58,6 +58,7 @@ const maxBackoffMs = 40;
 interface Candidate {
   readonly batch: Batch;
   readonly slots: readonly number[];
+  readonly onClaimed: () => void;
   /** The requests whose receipts are looked up. */
   doubtful: readonly WriteRequest[];
   failures: number;
@@ -65,34 +66,44 @@ interface Candidate {
 
 export class Claimer {
   readonly #deps: ClaimerDeps;
-  readonly #onClaimed: (batch: Batch) => void;
+  readonly #states = new Map<Batch, OrderedState>();
   /**
    * Batches that await an election, grouped by owners so that each group needs one prepare round.
    */
   readonly #candidates = new Map<OwnerSets, Candidate[]>();
 
-  constructor(deps: ClaimerDeps, onClaimed: (batch: Batch) => void) {
+  constructor(deps: ClaimerDeps) {
     this.#deps = deps;
-    this.#onClaimed = onClaimed;
   }
 
   /** Leases from different grantors can overlap, so a local lock keeps batches from sharing a ballot. */
-  claim(batch: Batch): void {
+  claim(batch: Batch, onClaimed: () => void): void {
     const { claimed } = this.#deps;
     const lockIds = distinctSlots(batch.recordKeys);
-    batch.unclaim = () => claimed.release({ lockIds });
+    batch.unclaim = () => {
+      this.#states.delete(batch);
+      claimed.release({ lockIds });
+    };
     claimed.acquire({
       lockIds,
       awaitedLocks: 0,
-      onLocked: () => this.#claimLocked(batch, lockIds),
+      onLocked: () =>
+        this.#claimLocked({ batch, slots: lockIds, onClaimed, doubtful: [], failures: 0 }),
     });
   }
 
+  /** Returns the ballots and the uncommitted writes of a batch that has been claimed. */
+  stateOf(batch: Batch): OrderedState {
+    const state = this.#states.get(batch);
+    assert(state !== undefined, 'an ordered batch must be claimed before it loads');
+    return state;
+  }
+
   /** Adds slots to the claim of a batch that has written nothing. Resolves with false on contention. */
-  async extend(batch: Batch, recordKeys: readonly RecordKey[]): Promise<boolean> {
+  async extend(batch: Batch): Promise<boolean> {
     const { claimed, consensus, counts } = this.#deps;
-    const { ordered, unclaim } = batch;
-    if (ordered === undefined) return false;
+    const { recordKeys, unclaim } = batch;
+    const ordered = this.stateOf(batch);
     const held = new Set(ordered.claim.slots);
     const slots = distinctSlots(recordKeys).filter((slot) => !held.has(slot));
     if (slots.length > 0 && !claimed.areFree(slots)) return false;
@@ -118,24 +129,30 @@ export class Claimer {
     counts.slotElections += slots.length;
     const { layout } = claim;
     const ballots = [...ordered.claim.ballots, ...claim.ballots];
-    batch.ordered = new OrderedState({ layout, slots: [...held, ...slots], ballots }, false);
+    // The batch may have timed out during the election.
+    if (!this.#states.has(batch)) return false;
+    this.#states.set(
+      batch,
+      new OrderedState({ layout, slots: [...held, ...slots], ballots }, false),
+    );
     return layout === ordered.claim.layout;
   }
 
-  #proceed(batch: Batch, claim: Claim, isComplete: boolean): void {
-    batch.ordered = new OrderedState(claim, isComplete);
-    this.#onClaimed(batch);
+  #proceed({ batch, onClaimed }: Candidate, claim: Claim, isComplete: boolean): void {
+    this.#states.set(batch, new OrderedState(claim, isComplete));
+    onClaimed();
   }
 
-  #claimLocked(batch: Batch, slots: readonly number[]): void {
+  #claimLocked(candidate: Candidate): void {
+    const { batch, slots } = candidate;
     const { consensus, holdings, ring } = this.#deps;
     const generation = this.#generation();
     const ballots = slots.map((slot) => holdings.ballotOf(slot, generation));
     // A grantor may have direct commits that this node has not received yet.
     const isHeld = !ballots.includes(0) && !batch.lease?.id && consensus.hasQuorum(slots);
     if (isHeld && !batch.requests.some(this.#isDoubtful))
-      this.#proceed(batch, { layout: ring.version, slots, ballots }, true);
-    else this.#enqueue({ batch, slots, doubtful: [], failures: 0 });
+      this.#proceed(candidate, { layout: ring.version, slots, ballots }, true);
+    else this.#enqueue(candidate);
   }
 
   /** Increases whenever this node may have missed a direct commit or lost a record. */
@@ -231,7 +248,7 @@ export class Claimer {
         slots,
         ballots: slots.map((slot) => ballots.get(slot) ?? 0),
       };
-      this.#proceed(batch, own, isComplete);
+      this.#proceed(candidate, own, isComplete);
     }
   }
 

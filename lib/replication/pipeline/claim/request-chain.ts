@@ -4,6 +4,7 @@
  * arrived or has failed, this one is refused too, and the sender retries both in order.
  */
 
+import { slotCount } from '../../../model/ring/slots.ts';
 import { CommittedEarlier } from '../../operations/request-identity.ts';
 import { isResultError, type WriteRequest } from '../requests/write-request.ts';
 
@@ -14,6 +15,23 @@ export class RequestChain {
   /** The `chainId` of each recent request that has arrived and has not failed. */
   #current = new Set<number>();
   #previous = new Set<number>();
+  /** For each slot, the sequence number of the last request that this node sent, while it is in flight. */
+  readonly #lastSent = new Float64Array(slotCount);
+
+  /** On the sender, returns the request's `followsBy`. Only requests on one slot overlap in a pipeline. */
+  link({ sequence, slots }: WriteRequest): number {
+    const slot = slots.length === 1 ? slots[0] : undefined;
+    if (slot === undefined) return 0;
+    const last = this.#lastSent[slot] ?? 0;
+    this.#lastSent[slot] = sequence;
+    return last === 0 ? 0 : Math.max(0, sequence - last);
+  }
+
+  /** Called on the sender when an attempt has ended. */
+  unlink({ sequence, slots }: WriteRequest): void {
+    const slot = slots[0] ?? 0;
+    if (this.#lastSent[slot] === sequence) this.#lastSent[slot] = 0;
+  }
 
   admit({ chainId }: WriteRequest): void {
     if (this.#current.size >= generationSize) {

@@ -10,12 +10,12 @@ import { peerKinds } from '../../../cluster/transport/peer-messages.ts';
 import type { Store } from '../../../storage/engine/store.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
 import type { StagedRow } from '../../../storage/replica/record-store.ts';
+import { encodeLeaseId, encodeLeaseRequest } from '../../locks/lease-messages.ts';
 import { callMember } from '../../messaging/outbox.ts';
 import type { Consensus } from '../../ordered/consensus.ts';
 import type { PopEntry } from '../../pops/pop-messages.ts';
 import { encodePop } from '../../pops/pop-messages.ts';
-import type { ExecutedTransaction } from './commit.ts';
-import { encodeLeaseId, encodeLeaseRequest } from '../../locks/lease-messages.ts';
+import type { Execution } from '../execute/execution.ts';
 import type { QuorumCommitDeps } from './quorum-commit.ts';
 import { QuorumCommit } from './quorum-commit.ts';
 
@@ -29,7 +29,7 @@ type Groups = readonly (readonly StagedRow[])[];
 /** Returns the rows by owners, or undefined if they can commit as one transaction of this node. */
 export function splitByGroup(
   { consensus }: CrossGroupCommitDeps,
-  { request, rows }: ExecutedTransaction,
+  { request, rows }: Execution,
 ): Groups | undefined {
   const first = rows[0];
   if (first === undefined || (rows.length === 1 && !first.isRemote)) return undefined;
@@ -49,7 +49,7 @@ export function splitByGroup(
 /** Settles once every group has succeeded or failed. */
 export function commitGroups(
   deps: CrossGroupCommitDeps,
-  executed: ExecutedTransaction,
+  executed: Execution,
   groups: Groups,
   w: number,
   pop: PopEntry | undefined,

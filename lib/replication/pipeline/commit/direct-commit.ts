@@ -12,20 +12,23 @@ import { decodeRecord, encodeRecord } from '../../../model/causal/record-codec.t
 import type { Store } from '../../../storage/engine/store.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
 import { notifyWhenSettled } from '../../../storage/replica/record-store.ts';
-import type { LeadershipView } from '../../quorum/deps.ts';
-import { tooFewReplicasError, uncertainWriteError } from '../../quorum/quorum-errors.ts';
 import { isStrict } from '../../operations/quorum-policy.ts';
-import { sendFlush } from '../../replicator/ring-flush.ts';
 import type { PopEntry } from '../../pops/pop-messages.ts';
 import type { UnackedPops } from '../../pops/unacked-pops.ts';
-import type { Commit, ExecutedTransaction } from './commit.ts';
-import { groupFlushes, newMemberNotReadyError } from './commit.ts';
-import { type CrossGroupCommitDeps, commitGroups, splitByGroup } from './cross-group-commit.ts';
-import { QuorumCommit } from './quorum-commit.ts';
+import type { LeadershipView } from '../../quorum/deps.ts';
+import {
+  newMemberNotReadyError,
+  tooFewReplicasError,
+  uncertainWriteError,
+} from '../../quorum/quorum-errors.ts';
 import { deferLocalWrite, Replication } from '../../replicator/replication.ts';
+import { sendFlush } from '../../replicator/ring-flush.ts';
+import type { Execution } from '../execute/execution.ts';
 import { allowsSloppyQuorum, sloppyQuorumError } from '../requests/sloppy-quorum.ts';
 import type { WriteRequest } from '../requests/write-request.ts';
 import { requestTimeoutError } from '../requests/write-request.ts';
+import { type CrossGroupCommitDeps, commitGroups, splitByGroup } from './cross-group-commit.ts';
+import { QuorumCommit } from './quorum-commit.ts';
 
 export interface DirectCommitDeps extends CrossGroupCommitDeps {
   readonly leadership: LeadershipView;
@@ -34,14 +37,14 @@ export interface DirectCommitDeps extends CrossGroupCommitDeps {
   readonly unackedPops: Pick<UnackedPops, 'create' | 'trackCoordinated'>;
 }
 
-export class DirectCommit implements Commit {
+export class DirectCommit {
   readonly #deps: DirectCommitDeps;
 
   constructor(deps: DirectCommitDeps) {
     this.#deps = deps;
   }
 
-  commit(executed: ExecutedTransaction): void {
+  commit(executed: Execution): void {
     const { flushes, read, request, rows, store } = executed;
     const w = request.w ?? this.#configuredW(rows[0]?.recordKey.db ?? 0);
     this.#refuseUnlessReachable(executed, w);
@@ -75,7 +78,7 @@ export class DirectCommit implements Commit {
   }
 
   /** Throws if W cannot be reached. Must be called before anything is written or sent. */
-  #refuseUnlessReachable({ request, rows }: ExecutedTransaction, w: number): void {
+  #refuseUnlessReachable({ request, rows }: Execution, w: number): void {
     const { ring } = this.#deps;
     let checkedSlot = -1;
     let isHintable: boolean | undefined;
@@ -95,7 +98,7 @@ export class DirectCommit implements Commit {
     }
   }
 
-  #admitOnFallback({ rows }: ExecutedTransaction): void {
+  #admitOnFallback({ rows }: Execution): void {
     const bytes = rows.reduce(
       (sum, { recordKey, row }) => sum + nodeIdBytes + recordKey.storageKey.length + row.length,
       0,
@@ -103,7 +106,7 @@ export class DirectCommit implements Commit {
     this.#deps.hints.admitFallbackWrite(bytes);
   }
 
-  #trackPop(executed: ExecutedTransaction): PopEntry | undefined {
+  #trackPop(executed: Execution): PopEntry | undefined {
     const { flushes, popped, request, rows } = executed;
     if (popped.length === 0 || flushes.size > 0 || request.recipient === undefined)
       return undefined;
@@ -118,7 +121,7 @@ export class DirectCommit implements Commit {
   }
 
   /** Returns a wait for each record that the transaction only read and W nodes may not hold yet. */
-  awaitReads({ read, request, rows }: ExecutedTransaction): MaybePromise<unknown>[] | undefined {
+  awaitReads({ read, request, rows }: Execution): MaybePromise<unknown>[] | undefined {
     // Writes to the only key follow that key's earlier writes to each owner.
     const followsEarlier = read.length === 1 && rows.length > 0;
     let waits: MaybePromise<unknown>[] | undefined;
@@ -156,11 +159,12 @@ export class DirectCommit implements Commit {
   }
 
   /** Sends the flushes to all members, after earlier transactions and ahead of later writes. */
-  #sendFlushes({ flushes, request }: ExecutedTransaction): readonly MaybePromise<void>[] {
+  #sendFlushes(executed: Execution): readonly MaybePromise<void>[] {
+    const { flushes, request } = executed;
     if (flushes.size === 0) return [];
     const { commitMessages, ring } = this.#deps;
     commitMessages.flush();
     request.waitsFor = { expire: () => uncertainWriteError(0, ring.active.length) };
-    return groupFlushes(flushes).map((flush) => sendFlush(this.#deps, flush));
+    return executed.flushGroups().map((flush) => sendFlush(this.#deps, flush));
   }
 }

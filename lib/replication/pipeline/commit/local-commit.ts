@@ -4,10 +4,9 @@ import { RedisError } from '../../../base/errors.ts';
 import { Deferred } from '../../../base/maybe-promise.ts';
 import { notifyWhenSettled } from '../../../storage/replica/record-store.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
-import type { UnackedPop } from '../../transactions/transaction.ts';
 import type { UnackedPops } from '../../pops/unacked-pops.ts';
-import type { Commit, ExecutedTransaction } from './commit.ts';
-import { groupFlushes } from './commit.ts';
+import type { UnackedPop } from '../../transactions/transaction.ts';
+import type { Execution } from '../execute/execution.ts';
 
 export interface LocalCommitDeps {
   readonly replica: Replica;
@@ -18,14 +17,14 @@ export interface LocalCommitDeps {
 const ringGrew =
   'CLUSTERDOWN a node joined the ring while the write was waiting; retry the command';
 
-export class LocalCommit implements Commit {
+export class LocalCommit {
   readonly #deps: LocalCommitDeps;
 
   constructor(deps: LocalCommitDeps) {
     this.#deps = deps;
   }
 
-  commit(executed: ExecutedTransaction): void {
+  commit(executed: Execution): void {
     const { flushes, popped, rows, store } = executed;
     if (rows.length + flushes.size === 0)
       notifyWhenSettled(store.committed(executed.read), executed);
@@ -37,12 +36,12 @@ export class LocalCommit implements Commit {
     }
   }
 
-  #commitWithFlushes(executed: ExecutedTransaction): void {
+  #commitWithFlushes(executed: Execution): void {
     const { replica } = this.#deps;
-    const { flushes, rows, store } = executed;
+    const { rows, store } = executed;
     const written = new Deferred<void>();
     const flushed = replica.rows.atomically(() => {
-      const all = groupFlushes(flushes).map(({ dbs, timestamp }) => replica.flush(dbs, timestamp));
+      const all = executed.flushGroups().map(({ dbs, timestamp }) => replica.flush(dbs, timestamp));
       store.write(rows, written);
       return all;
     });
@@ -50,7 +49,7 @@ export class LocalCommit implements Commit {
   }
 
   /** The client may be remote: the last other member keeps its clients for a while after leaving. */
-  #trackPop({ popped, request }: ExecutedTransaction): UnackedPop | undefined {
+  #trackPop({ popped, request }: Execution): UnackedPop | undefined {
     const { unackedPops } = this.#deps;
     return request.recipient?.defersDelivery === true
       ? unackedPops.trackCoordinated(popped).sent

@@ -1,19 +1,18 @@
 /** The executed transactions of a batch, while they await their ordered commit. */
 
-import { assert } from '../../../base/assert.ts';
 import type { MaybePromise } from '../../../base/maybe-promise.ts';
 import type { FlushTimestamps } from '../../../storage/records/flush-timestamps.ts';
 import type { StagedRow } from '../../../storage/replica/record-store.ts';
 import type { Claim } from '../../ordered/acceptor-core.ts';
 import type { PopEntry } from '../../pops/pop-messages.ts';
-import type { Batch } from '../requests/batch.ts';
-import type { ExecutedTransaction } from './commit.ts';
 import type { OrderedState } from '../claim/ordered-state.ts';
+import type { Execution } from '../execute/execution.ts';
+import type { Batch } from '../requests/batch.ts';
 
 export class OrderedBatch {
   readonly batch: Batch;
   readonly #state: OrderedState;
-  readonly executions: ExecutedTransaction[] = [];
+  readonly executions: Execution[] = [];
   pops: PopEntry[] | undefined;
   /** False while the batch only needs its ballots confirmed. */
   mustPropose = false;
@@ -22,10 +21,9 @@ export class OrderedBatch {
   /** Direct commits that the batch has read, and that W nodes may not hold yet. */
   dependencies: MaybePromise<unknown>[] | undefined;
 
-  constructor(batch: Batch) {
-    assert(batch.ordered !== undefined, 'an ordered batch must be claimed before it executes');
+  constructor(batch: Batch, state: OrderedState) {
     this.batch = batch;
-    this.#state = batch.ordered;
+    this.#state = state;
   }
 
   get claim(): Claim {
@@ -36,7 +34,7 @@ export class OrderedBatch {
     return this.#state.rows;
   }
 
-  add(executed: ExecutedTransaction): void {
+  add(executed: Execution): void {
     this.executions.push(executed);
     this.#state.add(executed.rows);
   }

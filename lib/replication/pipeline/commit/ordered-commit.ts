@@ -12,23 +12,26 @@ import type { FullDisks } from '../../../cluster/leadership/full-disks.ts';
 import { majorityOf } from '../../../cluster/membership/paxos.ts';
 import { isExpired } from '../../../model/causal/visibility.ts';
 import type { StagedRow } from '../../../storage/replica/record-store.ts';
-import { tooFewReplicasError, uncertainWriteError } from '../../quorum/quorum-errors.ts';
 import type { Consensus } from '../../ordered/consensus.ts';
 import { isQuorum } from '../../ordered/election-core.ts';
 import type { SlotHoldings } from '../../ordered/slot-holdings.ts';
 import type { UnackedPops } from '../../pops/unacked-pops.ts';
+import {
+  newMemberNotReadyError,
+  tooFewReplicasError,
+  uncertainWriteError,
+} from '../../quorum/quorum-errors.ts';
+import { storeLocalHints } from '../../replicator/replication.ts';
+import type { Claimer } from '../claim/claimer.ts';
+import type { Execution } from '../execute/execution.ts';
 import type { Batch } from '../requests/batch.ts';
-import type { Commit, ExecutedTransaction } from './commit.ts';
-import { newMemberNotReadyError } from './commit.ts';
 import { needsDirectCommit } from '../requests/ordering.ts';
+import type { Doubt, RequestWait, WriteRequest } from '../requests/write-request.ts';
+import { requestTimeoutError } from '../requests/write-request.ts';
 import type { DirectCommit } from './direct-commit.ts';
 import { OrderedBatch } from './ordered-batch.ts';
 import { ProposalDraft } from './proposal-draft.ts';
 import type { QuorumCommitDeps } from './quorum-commit.ts';
-import { storeLocalHints } from '../../replicator/replication.ts';
-import { TransactionRequest } from '../requests/transaction-request.ts';
-import type { Doubt, RequestWait, WriteRequest } from '../requests/write-request.ts';
-import { requestTimeoutError } from '../requests/write-request.ts';
 
 export interface OrderedCommitDeps extends QuorumCommitDeps {
   readonly consensus: Consensus;
@@ -40,22 +43,29 @@ export interface OrderedCommitDeps extends QuorumCommitDeps {
 /** Larger proposals would delay the other keys that they contain. */
 const maxProposalBytes = 256 * 1024;
 
-export class OrderedCommit implements Commit, RequestWait {
+export class OrderedCommit implements RequestWait {
   readonly #deps: OrderedCommitDeps;
+  readonly #claims: Pick<Claimer, 'stateOf'>;
   readonly #direct: Pick<DirectCommit, 'awaitReads'>;
   readonly #executing = new Map<Batch, OrderedBatch>();
   #submitted: OrderedBatch[] = [];
 
-  constructor(deps: OrderedCommitDeps, direct: Pick<DirectCommit, 'awaitReads'>) {
+  constructor(
+    deps: OrderedCommitDeps,
+    claims: Pick<Claimer, 'stateOf'>,
+    direct: Pick<DirectCommit, 'awaitReads'>,
+  ) {
     this.#deps = deps;
+    this.#claims = claims;
     this.#direct = direct;
   }
 
   /** Adds the transaction to its batch. */
-  commit(executed: ExecutedTransaction): void {
+  commit(executed: Execution): void {
     const { batch, flushes, popped, request, rows } = executed;
     assert(batch !== undefined, 'an ordered transaction must hold locks');
-    const ordered = this.#executing.get(batch) ?? new OrderedBatch(batch);
+    const ordered =
+      this.#executing.get(batch) ?? new OrderedBatch(batch, this.#claims.stateOf(batch));
     // A flush concerns all slots, so no ballot covers it.
     if (flushes.size > 0) throw needsDirectCommit;
     if (rows.length > 0) this.#refuseUnlessReachable(request, ordered.claim.slots);
@@ -247,11 +257,10 @@ export class OrderedCommit implements Commit, RequestWait {
  * A write that has changed nothing must still rule out its other attempts. A transaction that has
  * found a key expired must rule out proposals that extend its life (rule: ordered expiry).
  */
-function needsProposal(executed: ExecutedTransaction): boolean {
+function needsProposal(executed: Execution): boolean {
   if (executed.rows.length > 0) return true;
   if (executed.read.some(({ expireAtMs, nowMs }) => isExpired(expireAtMs, nowMs))) return true;
-  const remoteLogs =
-    executed.request instanceof TransactionRequest ? executed.request.remoteLogs : undefined;
+  const { remoteLogs } = executed.request;
   if (remoteLogs?.used.some(({ outcome }) => outcome?.isExpired)) return true;
   return executed
     .results()

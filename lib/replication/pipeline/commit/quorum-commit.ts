@@ -18,25 +18,25 @@ import type { CommitWaiter } from '../../../storage/engine/write-batch.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
 import { topLevelKeyId } from '../../../storage/records/record-key.ts';
 import { readRecord } from '../../../storage/records/stored-record.ts';
-import type { UpdateResult } from '../../operations/coordinator.ts';
 import { transferMs } from '../../messaging/deadlines.ts';
-import type { LeadershipView } from '../../quorum/deps.ts';
 import { maxMessageBytes } from '../../messaging/outbox.ts';
-import { uncertainWriteError } from '../../quorum/quorum-errors.ts';
-import { isStrict } from '../../operations/quorum-policy.ts';
 import type {
   BatchedRequest,
   BatchTarget,
   RequestBatcher,
 } from '../../messaging/request-batcher.ts';
-import type { UnreplicatedTransactions } from '../../quorum/unreplicated-transactions.ts';
+import type { UpdateResult } from '../../operations/coordinator.ts';
+import { isStrict } from '../../operations/quorum-policy.ts';
 import type { PopEntry } from '../../pops/pop-messages.ts';
-import type { ExecutedTransaction } from './commit.ts';
-import { commitStatus, encodeCommit } from '../../replicator/commit-messages.ts';
-import { KeyRequest } from '../requests/key-request.ts';
+import type { LeadershipView } from '../../quorum/deps.ts';
 import type { PendingCommits } from '../../quorum/pending-commits.ts';
+import { uncertainWriteError } from '../../quorum/quorum-errors.ts';
+import type { UnreplicatedTransactions } from '../../quorum/unreplicated-transactions.ts';
+import { commitStatus, encodeCommit } from '../../replicator/commit-messages.ts';
 import type { ReplicationDeps, ReplicationOptions } from '../../replicator/replication.ts';
 import { Replication, storeLocalHints } from '../../replicator/replication.ts';
+import type { Execution } from '../execute/execution.ts';
+import { KeyRequest } from '../requests/key-request.ts';
 import { allowsSloppyQuorum, isStringWrite } from '../requests/sloppy-quorum.ts';
 import type { RequestWait, WriteRequest } from '../requests/write-request.ts';
 
@@ -57,10 +57,7 @@ export interface QuorumCommitDeps extends ReplicationDeps {
 }
 
 /** The rows of a transaction, or those of its rows that have the same owners. */
-type CommittedRows = Pick<
-  ExecutedTransaction,
-  'request' | 'batch' | 'store' | 'read' | 'rows' | 'value'
->;
+type CommittedRows = Pick<Execution, 'request' | 'batch' | 'store' | 'read' | 'rows' | 'value'>;
 
 export class QuorumCommit implements BatchedRequest, CommitWaiter, RequestWait {
   readonly #deps: QuorumCommitDeps;

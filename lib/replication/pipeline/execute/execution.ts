@@ -2,17 +2,17 @@
 
 import { NotLoadedError, notLoaded } from '../../../base/errors.ts';
 import type { Timestamp } from '../../../model/causal/hybrid-clock.ts';
+import type { CommitWaiter } from '../../../storage/engine/write-batch.ts';
 import type { RecordStore, StagedRow } from '../../../storage/replica/record-store.ts';
 import type { StagedRecord } from '../../../storage/replica/staged-record.ts';
 import type { PoppedElements } from '../../transactions/key-elements.ts';
 import type { UnackedPop } from '../../transactions/transaction.ts';
 import type { TransactionAttempt } from '../../transactions/transaction-attempt.ts';
 import type { Batch } from '../requests/batch.ts';
-import type { ExecutedTransaction } from '../commit/commit.ts';
 import { TransactionRequest } from '../requests/transaction-request.ts';
 import type { WriteRequest } from '../requests/write-request.ts';
 
-export interface ExecutionContext {
+export interface RelockListener {
   /** Sends a request back to the lock stage. */
   relock(request: WriteRequest): void;
 }
@@ -29,31 +29,45 @@ export class ErrorResult {
 const none: readonly never[] = [];
 const noFlushes: ReadonlyMap<number, Timestamp> = new Map();
 
-export class Execution implements ExecutedTransaction {
+/** A request and its result. */
+interface Outcome {
   readonly request: WriteRequest;
+  readonly value: unknown;
+}
+
+export class Execution implements CommitWaiter, Outcome {
+  readonly request: WriteRequest;
+  /** Undefined if the transaction needed neither locks nor a load. */
   readonly batch: Batch | undefined;
   readonly store: RecordStore;
+  /** The new rows, in timestamp order. The log and all peers get these same bytes. */
   rows: readonly StagedRow[] = none;
+  /** The records that were opened. Valid only until `awaitOutcome`. */
   read: readonly StagedRecord[] = none;
+  /** The flush timestamp of each database that was flushed. */
   flushes: ReadonlyMap<number, Timestamp> = noFlushes;
+  /** The popped elements, if the transaction did nothing but pop. */
   popped: readonly PoppedElements[] = none;
+  usesRemoteKeys = false;
+  /** The request's result. A second round replaces it. */
   value: unknown;
+  /** Set by the commit if the popped elements await their delivery. */
   pop: UnackedPop | undefined;
-  readonly #context: ExecutionContext;
-  /** Retained only if it has work to do after the commit. */
+  readonly #listener: RelockListener;
+  /** Retained after `awaitOutcome` only if it has work to do after the commit. */
   #txn: TransactionAttempt | undefined;
   /** Further edits of the same string that share this transaction. */
-  #edits: readonly { readonly request: WriteRequest; readonly value: unknown }[] = none;
-  /** An outcome that arrives during `commitWith` is held until that call ends. */
+  #edits: readonly Outcome[] = none;
+  /** An outcome that arrives before `awaitOutcome` is held until then. */
   #state: 'committing' | 'waiting' | 'committed' | ErrorResult = 'committing';
 
   constructor(
-    context: ExecutionContext,
+    listener: RelockListener,
     request: WriteRequest,
     batch: Batch | undefined,
     store: RecordStore,
   ) {
-    this.#context = context;
+    this.#listener = listener;
     this.request = request;
     this.batch = batch;
     this.store = store;
@@ -61,6 +75,7 @@ export class Execution implements ExecutedTransaction {
 
   /** Runs the request and the edits. Returns false if the run was speculative. */
   run(txn: TransactionAttempt, edits: readonly WriteRequest[] | undefined): boolean {
+    this.#txn = txn;
     this.value = runRequest(txn, this.request);
     txn.view.endRun();
     if (this.value === notLoaded) return false;
@@ -71,7 +86,8 @@ export class Execution implements ExecutedTransaction {
     return true;
   }
 
-  results(): ReturnType<ExecutedTransaction['results']> {
+  /** The requests that share the transaction, with their results. */
+  results(): readonly Outcome[] {
     return [this, ...this.#edits];
   }
 
@@ -83,15 +99,32 @@ export class Execution implements ExecutedTransaction {
     this.flushes = this.value instanceof ErrorResult ? noFlushes : view.flushes;
     this.popped = view.popped;
     this.read = this.#isReader() ? view.allStaged : view.stagedRecords;
-    if (txn.awaitsCommit) this.#txn = txn;
+    this.usesRemoteKeys = view.usesRemoteKeys;
   }
 
-  /** Throws if the commit was refused, so that the caller can undo the changes. */
-  commitWith(commit: (executed: ExecutedTransaction) => void): void {
+  /** The flushed databases, grouped by their timestamp. */
+  flushGroups(): readonly { readonly dbs: readonly number[]; readonly timestamp: Timestamp }[] {
+    const { flushes } = this;
+    return [...new Set(flushes.values())].map((timestamp) => ({
+      dbs: [...flushes.keys()].filter((db) => flushes.get(db) === timestamp),
+      timestamp,
+    }));
+  }
+
+  /** Reverts the changes to cached collections, because the transaction was refused. */
+  undo(): void {
+    this.#txn?.view.revert(0);
+  }
+
+  throwIfRejected(): void {
+    if (this.#state instanceof ErrorResult) throw this.#state.error;
+  }
+
+  /** Call once the commit has started. Returns false if its outcome has been delivered already. */
+  awaitOutcome(): boolean {
     const { request } = this;
-    commit(this);
     const state = this.#state;
-    if (state instanceof ErrorResult && request.isSingleNode) throw state.error;
+    if (this.#txn?.awaitsCommit === false) this.#txn = undefined;
     this.read = none;
     this.#state = 'waiting';
     request.hasExecuted = true;
@@ -101,7 +134,7 @@ export class Execution implements ExecutedTransaction {
     }
     if (state === 'committed') this.resolve();
     else if (state instanceof ErrorResult) this.reject(state.error);
-    else if (request.isSingleNode && this.#isFinal()) request.result.expect(this.value);
+    return state === 'committing';
   }
 
   resolve(): void {
@@ -127,7 +160,7 @@ export class Execution implements ExecutedTransaction {
         // It has read a write that then failed, so its result may be wrong.
         request.hasExecuted = false;
         request.waitsFor = undefined;
-        void Promise.resolve().then(() => request.isPending && this.#context.relock(request));
+        void Promise.resolve().then(() => request.isPending && this.#listener.relock(request));
       }
     }
   }
@@ -137,7 +170,7 @@ export class Execution implements ExecutedTransaction {
   }
 
   /** True if the commit can only confirm or fail the result, so the connection may go on. */
-  #isFinal(): boolean {
+  isFinal(): boolean {
     const isValue = !(this.value instanceof ErrorResult);
     return isValue && !this.#isReader() && this.#txn?.awaitsCommit !== true;
   }

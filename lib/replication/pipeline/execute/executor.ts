@@ -9,176 +9,190 @@ import { andThen, isPromise } from '../../../base/maybe-promise.ts';
 import { expiryTimeMs } from '../../../base/runtime/expiry-time.ts';
 import type { System } from '../../../base/runtime/interfaces.ts';
 import { sleepFor } from '../../../base/runtime/interfaces.ts';
-import type { RingView } from '../../../cluster/leadership/ring-view.ts';
-import { estimateWorkMs } from '../../../cluster/transport/busy-periods.ts';
-import type { Transport } from '../../../cluster/transport/transport.ts';
-import { distinctKeys } from '../../../storage/records/record-key.ts';
+import type { RecordKey } from '../../../storage/records/record-key.ts';
 import type { ReplicaStore, StagedRow } from '../../../storage/replica/record-store.ts';
-import type { MutationResult } from '../../../storage/replica/replica.ts';
-import type { StagedRecord } from '../../../storage/replica/staged-record.ts';
-import type { UpdateResult } from '../../operations/coordinator.ts';
-import type { LeadershipView, OperationSettings } from '../../quorum/deps.ts';
 import type { OperationCounts } from '../../operations/operation-counts.ts';
 import { executeUpdate } from '../../operations/update-core.ts';
-import { StepCache } from '../../transactions/step-cache.ts';
+import { newMemberNotReadyError } from '../../quorum/quorum-errors.ts';
 import { TransactionAttempt } from '../../transactions/transaction-attempt.ts';
 import type { TransactionBackend } from '../../transactions/transaction-backend.ts';
-import type { Batch } from '../requests/batch.ts';
-import type { ExecutedTransaction } from '../commit/commit.ts';
-import { newMemberNotReadyError } from '../commit/commit.ts';
-import { shouldOrder } from '../requests/ordering.ts';
-import type { ExecutionContext } from './execution.ts';
-import { Execution } from './execution.ts';
-import { KeyRequest } from '../requests/key-request.ts';
-import { lockRetryMs } from '../lock/lease-scheduler.ts';
 import type { LoadedRecords } from '../load/loaded-records.ts';
-import { ParticipantRequest } from '../participant/participant-request.ts';
-import type { RequestChain } from '../claim/request-chain.ts';
-import { completeSloppyRun, createResolution, needsResolution } from './sloppy-execution.ts';
-import { TransactionRequest } from '../requests/transaction-request.ts';
-import { hasRemoteKeys } from '../route/transaction-routing.ts';
+import type { Batch } from '../requests/batch.ts';
+import { lockRetryMs } from '../requests/batch.ts';
+import { KeyRequest } from '../requests/key-request.ts';
 import type { RequestWait, WriteRequest } from '../requests/write-request.ts';
 import { requestTimeoutError } from '../requests/write-request.ts';
+import type { RelockListener } from './execution.ts';
+import { Execution } from './execution.ts';
+import { createResolution, needsResolution } from './sloppy-execution.ts';
 
 export interface ExecutorDeps {
-  readonly backends: { readonly singleNode: TransactionBackend; readonly ring: TransactionBackend };
-  readonly chain: RequestChain;
   readonly counts: OperationCounts;
-  readonly leadership: LeadershipView;
   readonly records: ReplicaStore;
-  readonly ring: RingView;
-  readonly settings: () => OperationSettings;
   readonly system: System;
-  readonly transport: Pick<Transport, 'announceBusy'>;
-  /** True if no other node holds any data. */
-  holdsOnlyCopy(): boolean;
+}
+
+/** The part of execution that depends on the commit mode. */
+export interface ExecuteRules {
+  readonly backend: TransactionBackend;
+  /** The monotonic time for timeouts and time slices, or 0 if neither applies. */
+  nowMs(): number;
+  /** True if the request must stay behind an earlier one in its batch that has not committed. */
+  mustWait(records: LoadedRecords, request: WriteRequest): boolean;
+  /** True if an earlier request of the same sender has failed here, and will be sent again. */
+  overtakesEarlier(request: WriteRequest): boolean;
+  /** True if the request may have been retried on another node (rule: no stale execution). */
+  isStale(request: WriteRequest): boolean;
+  /** True if the request may use keys that this node does not own. */
+  spansGroups(request: WriteRequest): boolean;
+  /** Encodes a finished run's changes as the rows to commit. Throws if it is refused. */
+  stageRows(
+    records: LoadedRecords,
+    execution: Execution,
+    txn: TransactionAttempt,
+  ): readonly StagedRow[];
+  /** True if a key that a speculative run has found is available to the next run. */
+  mayLoad(request: WriteRequest, recordKey: RecordKey): boolean;
+  /** Called after a speculative run, with the keys that the request had before. */
+  onKeysAdded(request: WriteRequest, previous: readonly RecordKey[]): void;
+  /** True if the request keeps its place in the lock queue while it waits for asynchronous steps. */
+  keepsPlace(request: WriteRequest): boolean;
 }
 
 /**
- * The time slice in which a batch executes in a ring. It grows with the time taken to lock and load
- * the keys, which would otherwise dominate on a busy machine.
+ * The time slice in which a batch executes. It grows with the time taken to lock and load the keys,
+ * which would otherwise dominate on a busy machine.
  */
 const minSliceMs = 10;
 const maxSliceMs = 100;
 const sliceFraction = 0.25;
 /** Extra time for each record that a transaction loads or stores. */
 const recordMs = 1;
-/** An ordered batch is one message, so it takes no further requests beyond this size. */
-const maxOrderedBatchBytes = 1024 * 1024;
 
-/** Key writes and string edits never wait for a step, so they share this empty cache. */
-const noSteps = new StepCache();
 /** Asynchronous steps have timeouts of their own. */
 const awaitingSteps: RequestWait = { expire: () => undefined };
 
 export class Executor {
   readonly #deps: ExecutorDeps;
-  readonly #commit: (executed: ExecutedTransaction) => void;
-  readonly #context: ExecutionContext;
+  readonly #rules: ExecuteRules;
+  readonly #listener: RelockListener;
 
-  constructor(
-    deps: ExecutorDeps,
-    commit: (executed: ExecutedTransaction) => void,
-    relock: (request: WriteRequest) => void,
-  ) {
+  constructor(deps: ExecutorDeps, rules: ExecuteRules, listener: RelockListener) {
     this.#deps = deps;
-    this.#commit = commit;
-    this.#context = { relock };
+    this.#rules = rules;
+    this.#listener = listener;
   }
 
-  execute(records: LoadedRecords): void {
-    const { clock } = this.#deps.system;
+  /** Yields each finished transaction. It must be committed or refused before the next one runs. */
+  *execute(records: LoadedRecords): Generator<Execution, void> {
+    const rules = this.#rules;
     const { batch } = records;
-    const { first, requests } = batch;
+    const { requests } = batch;
     if (needsResolution(records)) {
+      const resolution = createResolution(rules.backend.locator, this.#deps.counts, records);
+      const execution = this.#run(records, resolution, undefined);
+      if (execution !== undefined) yield execution;
       // The resolution may expire some of the elements, so the batch is loaded again.
-      const { backends, counts } = this.#deps;
-      this.#run(records, createResolution(backends.ring.locator, counts, records), undefined);
       batch.deferAll();
       return;
     }
-    let nowMs = first.isSingleNode ? 0 : clock.monotonicMs();
+    let nowMs = rules.nowMs();
     const sliceMs = Math.max(minSliceMs, (nowMs - batch.beganAtMs) * sliceFraction);
     const endAtMs = nowMs + Math.min(sliceMs, maxSliceMs);
     for (let at = 0; at < requests.length; at += 1) {
       const request = requests[at] as WriteRequest;
       if (!request.isPending) continue;
-      if (at > 0 && !first.isSingleNode) nowMs = clock.monotonicMs();
-      if (nowMs > endAtMs || mustWait(records, request)) batch.defer(request);
-      else if (records.isSpeculative) this.#run(records, request, undefined);
+      if (at > 0) nowMs = rules.nowMs();
+      let execution: Execution | undefined;
+      if (nowMs > endAtMs || rules.mustWait(records, request)) batch.defer(request);
+      else if (records.isSpeculative) execution = this.#run(records, request, undefined);
       else if (request.isOverdue(nowMs)) request.fail(requestTimeoutError());
-      else if (this.#deps.chain.isBrokenBefore(request)) request.fail(new NotCoordinator());
-      else if (!(records.areLocal(request) && this.tryOverwrite(request, batch))) {
-        const edits = this.#editsAfter(requests, at, nowMs);
+      else if (rules.overtakesEarlier(request)) request.fail(new NotCoordinator());
+      else {
+        if (records.areLocal(request)) execution = this.tryOverwrite(request, batch);
+        const edits = execution ? undefined : this.#editsAfter(requests, at, nowMs);
         at += edits?.length ?? 0;
-        this.#run(records, request, edits);
+        execution ??= this.#run(records, request, edits);
       }
+      if (execution !== undefined) yield execution;
     }
     records.discardSpeculative();
   }
 
   /**
    * Executes plain SETs of cached strings without decoding the records that they replace. Returns
-   * false, having changed nothing, if the request must be executed in full.
+   * undefined, having changed nothing, if the request must be executed in full.
    */
-  tryOverwrite(request: WriteRequest, batch: Batch | undefined): boolean {
-    const { backends, records } = this.#deps;
-    if (request.access !== 'overwrite' || (batch !== undefined && this.#isStale(request)))
-      return false;
-    const owners = request.isSingleNode ? undefined : backends.ring.owners;
+  tryOverwrite(request: WriteRequest, batch: Batch | undefined): Execution | undefined {
+    if (request.access !== 'overwrite' || (batch !== undefined && this.#rules.isStale(request)))
+      return undefined;
+    const { owners } = this.#rules.backend;
     let rows: StagedRow[] = [];
     for (const recordKey of request.recordKeys) {
       // The write must then supersede what it cannot see (rules: key times, counter merge).
-      if (owners?.mayMissWrites(recordKey) === true) return false;
+      if (owners?.mayMissWrites(recordKey) === true) return undefined;
       const value = request.plainValueAt(rows.length);
-      const staged = value && records.stageOverwrite(recordKey, value);
-      if (staged === undefined) return false;
+      const staged = value && this.#deps.records.stageOverwrite(recordKey, value);
+      if (staged === undefined) return undefined;
       rows = appendItem(rows, staged);
     }
-    return this.#commitRows(request, batch, rows, request.plainResult(rows));
+    return this.#executionOf(request, batch, rows, request.plainResult(rows));
   }
 
   /**
    * Executes an update of a cached string on a single node. One record needs no undo log. Returns
-   * false, having changed nothing, if the request must be executed in full.
+   * undefined, having changed nothing, if the request must be executed in full.
    */
-  tryUpdate(request: WriteRequest): boolean {
-    if (!(request instanceof KeyRequest)) return false;
-    const { backends, records, system } = this.#deps;
+  tryUpdate(request: WriteRequest): Execution | undefined {
+    if (!(request instanceof KeyRequest)) return undefined;
+    const { records, system } = this.#deps;
     const { recordKey, write } = request;
-    if (write.op !== 'update' || write.options !== undefined) return false;
+    if (write.op !== 'update' || write.options !== undefined) return undefined;
     const staged = records.open(recordKey, expiryTimeMs(system.clock));
-    if (staged === undefined || staged.holdsCollection()) return false;
-    let mutation: MutationResult<UpdateResult>;
-    let rows: readonly StagedRow[];
+    if (staged === undefined || staged.holdsCollection()) return undefined;
     try {
-      mutation = executeUpdate(staged, write.update, backends.singleNode.limits(), undefined);
-      if (mutation.record === undefined) return false;
-      staged.change(mutation.record);
-      rows = records.stage([staged], false);
+      const { record, result } = executeUpdate(
+        staged,
+        write.update,
+        this.#rules.backend.limits(),
+        undefined,
+      );
+      if (record === undefined) return undefined;
+      staged.change(record);
+      return this.#executionOf(request, undefined, records.stage([staged], false), result);
     } catch (error) {
-      if (error instanceof RedisError || error instanceof StoreError) return false;
+      if (error instanceof RedisError || error instanceof StoreError) return undefined;
       throw error;
     }
-    return this.#commitRows(request, undefined, rows, mutation.result);
   }
 
-  #commitRows(
+  /**
+   * Undoes a transaction that was refused. Returns false if its request holds no locks and must take
+   * them, in order to wait for a member that is joining.
+   */
+  refuse(execution: Execution, error: unknown): boolean {
+    const { batch } = execution;
+    execution.undo();
+    if (error !== newMemberNotReadyError)
+      for (const { request } of execution.results()) request.fail(error);
+    else if (batch === undefined) return false;
+    else {
+      batch.resumeAfter = sleepFor(this.#deps.system.timers, lockRetryMs);
+      for (const { request } of execution.results()) batch.defer(request);
+    }
+    return true;
+  }
+
+  #executionOf(
     request: WriteRequest,
     batch: Batch | undefined,
     rows: readonly StagedRow[],
     value: unknown,
-  ): boolean {
-    const execution = new Execution(this.#context, request, batch, this.#deps.records);
+  ): Execution {
+    const execution = new Execution(this.#listener, request, batch, this.#deps.records);
     execution.rows = rows;
     execution.value = value;
-    try {
-      execution.commitWith(this.#commit);
-    } catch (error) {
-      if (error === newMemberNotReadyError) return false;
-      request.fail(error);
-    }
-    return true;
+    return execution;
   }
 
   /**
@@ -190,137 +204,81 @@ export class Executor {
     at: number,
     nowMs: number,
   ): WriteRequest[] | undefined {
+    const rules = this.#rules;
     const { editsString, isSloppy, policy, recordKeys, w } = requests[at] as WriteRequest;
     if (!editsString || isSloppy) return undefined;
     let end = at + 1;
     for (; end < requests.length; end += 1) {
       const next = requests[end] as WriteRequest;
       if (!next.editsString || next.w !== w || next.recordKeys[0]?.id !== recordKeys[0]?.id) break;
-      if (next.policy.strict !== policy.strict || this.#deps.chain.isBrokenBefore(next)) break;
-      if (!next.isPending || next.isOverdue(nowMs) || this.#isStale(next)) break;
+      if (next.policy.strict !== policy.strict || rules.overtakesEarlier(next)) break;
+      if (!next.isPending || next.isOverdue(nowMs) || rules.isStale(next)) break;
     }
     return end > at + 1 ? requests.slice(at + 1, end) : undefined;
   }
 
-  /** True if the request may have been retried on another node (rule: no stale execution). */
-  #isStale({ arrivedAtMs, isSingleNode, skipsLease }: WriteRequest): boolean {
-    const { leadership } = this.#deps;
-    if (isSingleNode) return false;
-    return skipsLease
-      ? leadership.lostLeadershipSince(arrivedAtMs)
-      : leadership.stalledSince(arrivedAtMs);
-  }
-
-  #run(records: LoadedRecords, request: WriteRequest, edits: WriteRequest[] | undefined): void {
-    const { backends, transport } = this.#deps;
-    const isStale = this.#isStale(request);
+  /** Returns undefined if the run was speculative or has been refused. */
+  #run(
+    records: LoadedRecords,
+    request: WriteRequest,
+    edits: WriteRequest[] | undefined,
+  ): Execution | undefined {
+    const rules = this.#rules;
+    const { batch } = records;
+    const isStale = rules.isStale(request);
+    const remoteLogs = rules.spansGroups(request) ? request.beginRemoteRun(batch.lease) : undefined;
     const txn = new TransactionAttempt(
-      request.isSingleNode ? backends.singleNode : backends.ring,
+      rules.backend,
       records,
       records.recordsFor(request),
-      request instanceof TransactionRequest ? request.steps : noSteps,
-      request instanceof TransactionRequest && this.#spansGroups(request)
-        ? request.beginRemoteRun(records.batch.lease)
-        : undefined,
+      request.steps,
+      remoteLogs,
     );
     txn.isSloppy = request.isSloppy;
-    const execution = new Execution(this.#context, request, records.batch, records.store);
+    const execution = new Execution(this.#listener, request, batch, records.store);
     if (!execution.run(txn, edits)) {
       this.#prepareRerun(records, request, txn);
-      for (const edit of edits ?? []) records.batch.defer(edit);
-      return;
+      for (const edit of edits ?? []) batch.defer(edit);
+      return undefined;
     }
     try {
-      if (request.isSloppy) completeSloppyRun(txn.view, records.batch.hintTarget !== undefined);
       const { changed, flushes } = txn.view;
       // A peer retries refused writes, so a read pipelined after them must be refused too.
       const needsOrder = changed.length + flushes.size > 0 || request.origin === 'peer';
       if (isStale && needsOrder) throw new NotCoordinator();
-      const isOnlyCopy =
-        request.isSingleNode && changed.some(isRemoval) && this.#deps.holdsOnlyCopy();
-      if (!request.isSingleNode)
-        transport.announceBusy(estimateWorkMs(changed.length, txn.view.written.bytes));
-      const rows = records.store.stage(changed, isOnlyCopy);
-      if (request instanceof ParticipantRequest) {
-        request.isCurrent = records.areLocal(request);
-        request.withhold(txn, execution.value, rows);
-      }
-      execution.setWrites(txn, request instanceof ParticipantRequest ? [] : rows);
+      execution.setWrites(txn, rules.stageRows(records, execution, txn));
       if (isStale && execution.rows.length > 0) throw new NotCoordinator();
       if (request.isExtensible) request.extendDeadline(execution.rows.length * recordMs);
-      execution.commitWith(this.#commit);
-      if (txn.view.usesRemoteKeys) this.#deps.counts.crossGroupTransactions += 1;
+      return execution;
     } catch (error) {
-      txn.view.revert(0);
-      this.#refuse(records.batch, [request, ...(edits ?? [])], error);
-    }
-  }
-
-  #spansGroups(request: WriteRequest): boolean {
-    return !request.isSingleNode && request.maySpanGroups && hasRemoteKeys(this.#deps.ring);
-  }
-
-  #refuse(batch: Batch, requests: readonly WriteRequest[], error: unknown): void {
-    const isTemporary = error === newMemberNotReadyError;
-    if (isTemporary) batch.resumeAfter = sleepFor(this.#deps.system.timers, lockRetryMs);
-    for (const request of requests) {
-      if (isTemporary) batch.defer(request);
-      else request.fail(error);
+      this.refuse(execution, error);
+      return undefined;
     }
   }
 
   #prepareRerun(records: LoadedRecords, request: WriteRequest, txn: TransactionAttempt): void {
+    const rules = this.#rules;
     const { batch } = records;
+    const previous = request.recordKeys;
     records.keepSpeculative(txn.view);
-    if (!(request instanceof TransactionRequest)) {
-      // Deleting a collection may need the records of its counters.
-      request.recordKeys = distinctKeys([...request.recordKeys, ...txn.view.missing]);
-      batch.defer(request);
-      return;
-    }
-    const mayUseAnyKey = request.isSingleNode || this.#spansGroups(request);
-    const isDirect = !request.isSingleNode && !shouldOrder(this.#deps, request);
     try {
-      request.prepareRerun(
-        txn,
-        ({ slot }) => mayUseAnyKey || this.#deps.ring.isOwner(slot) || request.slots.includes(slot),
-      );
+      request.prepareRerun(txn, (recordKey) => rules.mayLoad(request, recordKey));
     } catch (error) {
       // Replying may start further requests, which must not see the speculative changes.
       void Promise.resolve().then(() => request.fail(error));
       return;
     }
-    // A script that has declared no key, or none in a strict database, must be fenced as well.
-    if (isDirect && shouldOrder(this.#deps, request)) request.isOrdered = true;
+    rules.onKeysAdded(request, previous);
     const resume = (): void => {
       request.waitsFor = undefined;
       if (request.isExtensible) request.extendDeadline(request.recordKeys.length * recordMs);
     };
     request.waitsFor = awaitingSteps;
     const steps = andThen(request.steps.settled(), resume);
-    // Later commands of the connection may be queued behind a transaction with declared keys, so it
-    // keeps its place. Any other gives it up, because a step may need the same locks.
     if (!isPromise(steps)) batch.defer(request);
-    else if (request.declaresAllKeys && !request.isSingleNode) {
+    else if (rules.keepsPlace(request)) {
       batch.resumeAfter = steps;
       batch.defer(request);
-    } else void steps.then(() => this.#context.relock(request));
+    } else void steps.then(() => this.#listener.relock(request));
   }
-}
-
-/** True if the request must stay behind an earlier one in its batch that has not committed. */
-function mustWait(records: LoadedRecords, request: WriteRequest): boolean {
-  const { batch, isSpeculative } = records;
-  if ((batch.ordered?.bytes ?? 0) > maxOrderedBatchBytes) return true;
-  if (batch.isOrdered && !isSpeculative)
-    return (
-      batch.deferred !== undefined || request.recordKeys.some((key) => records.awaitsCommit(key))
-    );
-  if (batch.resumeAfter !== undefined) return true;
-  // Speculation saves round trips, and only for transactions that may need further keys.
-  return isSpeculative && (request.isSingleNode || request.declaresAllKeys);
-}
-
-function isRemoval({ record }: StagedRecord): boolean {
-  return record.siblings.length === 0;
 }

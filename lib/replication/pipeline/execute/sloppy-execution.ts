@@ -4,7 +4,10 @@ import { RedisError } from '../../../base/errors.ts';
 import { noop } from '../../../base/maybe-promise.ts';
 import { siblingKind } from '../../../model/causal/record.ts';
 import { haveSameWinner } from '../../../model/causal/visibility.ts';
-import { markProvisional, resolveProvisional } from '../../../storage/records/provisional-metadata.ts';
+import {
+  markProvisional,
+  resolveProvisional,
+} from '../../../storage/records/provisional-metadata.ts';
 import { type KeyLocator, topLevelKeyId } from '../../../storage/records/record-key.ts';
 import type { StagedRecord } from '../../../storage/replica/staged-record.ts';
 import type { OperationCounts } from '../../operations/operation-counts.ts';
@@ -58,7 +61,7 @@ export function createResolution(
     for (const request of batch.requests) request.resolvesMetadata = false;
   };
   const resolution = new TransactionRequest(locator, { keys: [], w: batch.first.w }, resolve);
-  resolution.enter({ reply: noop, replyWithError }, batch.first.isSingleNode);
+  resolution.enter({ reply: noop, replyWithError });
   resolution.arrivedAtMs = batch.beganAtMs;
   return resolution;
 }

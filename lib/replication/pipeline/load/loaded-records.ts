@@ -18,15 +18,22 @@ import type { QuorumRecord } from '../../reads/digest-reads.ts';
 import type { RecordSource } from '../../transactions/transaction-backend.ts';
 import type { TransactionView } from '../../transactions/transaction-view.ts';
 import type { Batch } from '../requests/batch.ts';
-import type { LockTable } from '../../locks/lock-table.ts';
-import { keyLockId } from '../../locks/lock-table.ts';
 import type { WriteRequest } from '../requests/write-request.ts';
 
 export interface LoadedRecordsDeps {
-  readonly locks: LockTable;
   readonly records: ReplicaStore;
   readonly replica: Replica;
   readonly ring: Pick<RingView, 'isOwner'>;
+}
+
+/** Where a load has found the records. */
+export interface RecordOrigin {
+  readonly batch: Batch;
+  readonly store: RecordStore;
+  /** False if `store` holds a working copy, or hides corrupt rows. */
+  readonly isReplica: boolean;
+  /** The quorum's records by key id, except where the local one was confirmed. */
+  readonly known: ReadonlyMap<string, QuorumRecord> | undefined;
 }
 
 const noRecords: StagedRecord[] = [];
@@ -38,35 +45,32 @@ export class LoadedRecords implements RecordSource {
   /** The records of the batch's keys before any request has executed. */
   opened: StagedRecord[] = noRecords;
   readonly #deps: LoadedRecordsDeps;
+  readonly #isReplica: boolean;
   readonly #known: ReadonlyMap<string, QuorumRecord> | undefined;
   readonly #openLoaded: OpenStagedRecord | undefined;
   #keyIds: Set<string> | undefined;
   #speculativeViews: TransactionView[] | undefined;
 
-  /** `known` holds the quorum's records by key id, except where the local one was confirmed. */
   constructor(
     deps: LoadedRecordsDeps,
-    batch: Batch,
-    store: RecordStore,
+    origin: RecordOrigin,
     nowMs: number,
-    known?: ReadonlyMap<string, QuorumRecord>,
-    openLoaded?: OpenStagedRecord,
+    openLoaded: OpenStagedRecord | undefined,
   ) {
     this.#deps = deps;
-    this.batch = batch;
-    this.store = store;
+    this.batch = origin.batch;
+    this.store = origin.store;
     this.nowMs = nowMs;
-    this.#known = known;
+    this.#isReplica = origin.isReplica;
+    this.#known = origin.known;
     this.#openLoaded = openLoaded;
   }
 
   /** True if the request's records are exactly those of the local replica. */
   areLocal({ recordKeys }: WriteRequest): boolean {
-    if (this.store !== this.#deps.records || this.batch.hintTarget !== undefined) return false;
-    const { ordered } = this.batch;
-    if (ordered?.hasRows && recordKeys.some((key) => ordered.rowOf(key))) return false;
-    if (this.#known !== undefined)
-      for (const { id } of recordKeys) if (this.#known.has(id)) return false;
+    if (!this.#isReplica) return false;
+    for (const key of recordKeys)
+      if (this.#known?.has(key.id) || this.isUncommitted(key)) return false;
     return true;
   }
 
@@ -74,13 +78,8 @@ export class LoadedRecords implements RecordSource {
    * True if the key cannot be opened until the batch commits, because its cached collection lacks
    * the batch's earlier writes.
    */
-  awaitsCommit(recordKey: RecordKey): boolean {
-    const { ordered } = this.batch;
-    if (!ordered?.hasRows || recordKey.isElement) return false;
-    const changed = ordered.collectionOf(recordKey);
-    return (
-      changed !== undefined && changed !== this.#deps.replica.elements.collections.peek(recordKey)
-    );
+  awaitsCommit(_recordKey: RecordKey): boolean {
+    return false;
   }
 
   get isSpeculative(): boolean {
@@ -102,8 +101,8 @@ export class LoadedRecords implements RecordSource {
   open(recordKey: RecordKey, flushedBy?: Timestamp): StagedRecord | undefined {
     // An element's key was opened first, so the run is speculative already.
     if (this.isSpeculative) return recordKey.isElement ? this.#openAny(recordKey) : undefined;
-    if (recordKey.isElement) return this.#openLocal(recordKey, flushedBy);
-    return this.#mayOpen(recordKey) ? this.#openMerged(recordKey, flushedBy) : undefined;
+    if (recordKey.isElement) return this.openLocal(recordKey, flushedBy);
+    return this.mayOpen(recordKey) ? this.#openMerged(recordKey, flushedBy) : undefined;
   }
 
   guess(recordKey: RecordKey): StagedRecord {
@@ -141,19 +140,19 @@ export class LoadedRecords implements RecordSource {
     return opened ?? [];
   }
 
-  /** A ring must have locked and loaded the key. A single node may use any uncontended key. */
-  #mayOpen(recordKey: RecordKey): boolean {
-    const { first, owner, localKeys } = this.batch;
-    if (first.isSingleNode) {
-      const holder: object | undefined = this.#deps.locks.holderOf(keyLockId(recordKey.hash32));
-      return holder === undefined || holder === owner;
-    }
-    this.#keyIds ??= new Set(localKeys.map(({ id }) => id));
+  /** True if an earlier request of the batch has written the key, but not to the store. */
+  protected isUncommitted(_recordKey: RecordKey): boolean {
+    return false;
+  }
+
+  /** True if the key has been locked and loaded. */
+  protected mayOpen(recordKey: RecordKey): boolean {
+    this.#keyIds ??= new Set(this.batch.localKeys.map(({ id }) => id));
     return this.#keyIds.has(recordKey.id);
   }
 
   #openMerged(recordKey: RecordKey, flushedBy = 0): StagedRecord | undefined {
-    const staged = this.#openLocal(recordKey, flushedBy);
+    const staged = this.openLocal(recordKey, flushedBy);
     const known = this.#known?.get(recordKey.id);
     if (staged === undefined || known === undefined) return staged;
     const { flushed, prunedActors } = this.#deps.replica;
@@ -162,21 +161,13 @@ export class LoadedRecords implements RecordSource {
     const remote = withoutFlushed(prunedActors.strip(recordKey, known.record), flushTimestamp);
     const merged = mergeRecords(staged.record, remote);
     const isReplicated = known.isReplicated && haveSameWinner(merged, known.record);
-    // An earlier write of an ordered batch is replicated by the batch's proposal. A write-back would
-    // store it even if the proposal loses (rule: only committed records).
-    const { ordered } = this.batch;
-    const isProposed = ordered?.hasRows === true && ordered.rowOf(recordKey) !== undefined;
-    staged.applyQuorumRead(merged, isReplicated || isProposed);
+    // An uncommitted write is replicated by the batch's proposal. A write-back would store it even if
+    // the proposal loses (rule: only committed records).
+    staged.applyQuorumRead(merged, isReplicated || this.isUncommitted(recordKey));
     return staged;
   }
 
-  #openLocal(recordKey: RecordKey, flushedBy?: Timestamp): StagedRecord | undefined {
-    const { ordered } = this.batch;
-    if (ordered?.hasRows) {
-      if (this.awaitsCommit(recordKey)) return undefined;
-      const row = ordered.rowOf(recordKey);
-      if (row) return this.#deps.replica.staging.openRow(recordKey, row, this.nowMs, flushedBy);
-    }
+  protected openLocal(recordKey: RecordKey, flushedBy?: Timestamp): StagedRecord | undefined {
     return this.#openLoaded === undefined
       ? this.store.open(recordKey, this.nowMs, flushedBy)
       : this.#openLoaded(recordKey, flushedBy);
@@ -188,6 +179,6 @@ export class LoadedRecords implements RecordSource {
       const staged = view.opened(recordKey);
       if (staged !== undefined) return staged;
     }
-    return this.#openLocal(recordKey);
+    return this.openLocal(recordKey);
   }
 }

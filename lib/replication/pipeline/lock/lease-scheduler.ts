@@ -12,16 +12,21 @@ import type { WaitTracker } from '../../../base/runtime/wait-tracker.ts';
 import type { InFlight } from '../../../cluster/leadership/in-flight.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
+import { distinctSlots } from '../../../storage/records/record-key.ts';
+import type { LeaseClient } from '../../locks/leases.ts';
 import type { LeadershipView } from '../../quorum/deps.ts';
 import { tooFewReplicasError } from '../../quorum/quorum-errors.ts';
-import { Batch, maxBatchSize, nextBatchSize } from '../requests/batch.ts';
-import type { LeaseClient } from '../../locks/leases.ts';
+import { hasRemoteKeys } from '../../quorum/routes.ts';
+import {
+  Batch,
+  type LockListener,
+  lockRetryMs,
+  maxBatchSize,
+  nextBatchSize,
+} from '../requests/batch.ts';
+import type { WriteRequest } from '../requests/write-request.ts';
 import type { ClaimSlots, SlotQueueEntry } from './slot-queues.ts';
 import { SlotQueues } from './slot-queues.ts';
-import { TransactionRequest } from '../requests/transaction-request.ts';
-import { hasRemoteKeys } from '../route/transaction-routing.ts';
-import type { WriteRequest } from '../requests/write-request.ts';
-import { distinctSlots } from '../requests/write-request.ts';
 
 export interface LeaseSchedulerDeps {
   readonly decisions: InFlight;
@@ -32,9 +37,6 @@ export interface LeaseSchedulerDeps {
   readonly ring: RingView;
   readonly system: System;
 }
-
-/** Delay before a request tries again for a lease, or for a ring that is not ready. */
-export const lockRetryMs = 20;
 
 const crossSlotMessage =
   'CROSSSLOT no reachable node owns all keys of this transaction or script; use the same ' +
@@ -64,16 +66,16 @@ class QueuedRequest implements SlotQueueEntry {
 
 export class LeaseScheduler {
   readonly #deps: LeaseSchedulerDeps;
-  readonly #onLocked: (batch: Batch) => void;
+  readonly #listener: LockListener;
   readonly #queues = new SlotQueues<QueuedRequest>((queue, claim) => this.#serve(queue, claim));
   /** Requests that will share the next lease. */
   #gathered: QueuedRequest[] = [];
   #gatherTimer: Timer | undefined;
   #sharedBatches = 0;
 
-  constructor(deps: LeaseSchedulerDeps, onLocked: (batch: Batch) => void) {
+  constructor(deps: LeaseSchedulerDeps, listener: LockListener) {
     this.#deps = deps;
-    this.#onLocked = onLocked;
+    this.#listener = listener;
   }
 
   /** True if later requests on the slot must queue here. */
@@ -86,8 +88,7 @@ export class LeaseScheduler {
    * the rest of its batch.
    */
   schedule(request: WriteRequest): void {
-    const isRerun = request instanceof TransactionRequest && request.reruns > 0;
-    const entry = new QueuedRequest(request, undefined, isRerun);
+    const entry = new QueuedRequest(request, undefined, request.reruns > 0);
     if (!request.declaresAllKeys || this.#isCrossGroup(request)) this.#queues.join([entry]);
     else if (this.#gathered.push(entry) === 1) {
       // As in a group commit, requests accumulate while the previous batch runs, unless it is slow.
@@ -137,7 +138,7 @@ export class LeaseScheduler {
       if (hasRemoteKeys(this.#deps.ring)) batch.excludeRemoteKeys(this.#deps.ring);
       for (const { sinceMs, slots } of requests)
         this.#deps.longWaits.recordAll('queue', sinceMs, () => slots);
-      this.#onLocked(batch);
+      this.#listener.onLocked(batch);
     } else {
       batch.deferAll();
       batch.finish();
@@ -205,7 +206,7 @@ export class LeaseScheduler {
         const cohort = inFlight.begin();
         batch.beganAtMs = system.clock.monotonicMs();
         try {
-          batch.lease = await leases.acquire(batch.recordKeys, batch.isOrdered);
+          batch.lease = await leases.acquire(batch.recordKeys, batch.first.coordinators);
           batch.inFlight = cohort;
           batch.decisions = decisions.begin();
           // After a layout change, the keys may have different grantors.

@@ -1,162 +1,198 @@
 /**
- * The lock stage. A request on one slot that this node coordinates needs only a local lock, as does
- * any request on a single node. All others need leases and go to the `LeaseScheduler`.
+ * The lock stage. A single node locks keys. In a ring, a request on one slot that this node coordinates
+ * needs only a local lock on the slot, and all others need leases and go to the `LeaseScheduler`.
  *
  * Invariant: requests on one slot execute in arrival order. They all pass through the slot's lock
  * queue, and follow each other into the scheduler for as long as it has any of them.
  */
 
 import type { MaybePromise } from '../../../base/maybe-promise.ts';
-import type { LeadershipView } from '../../quorum/deps.ts';
-import type { Failover } from '../../ordered/failover.ts';
-import type { BatchOwner } from '../requests/batch.ts';
-import { Batch, maxBatchSize, nextBatchSize } from '../requests/batch.ts';
-import type { LeaseSchedulerDeps } from './lease-scheduler.ts';
-import { LeaseScheduler, lockRetryMs } from './lease-scheduler.ts';
+import { distinctSlots } from '../../../storage/records/record-key.ts';
 import type { LockRequest, LockTable } from '../../locks/lock-table.ts';
 import { keyLockId } from '../../locks/lock-table.ts';
+import type { LeadershipView } from '../../quorum/deps.ts';
+import type { BatchOwner, LockListener } from '../requests/batch.ts';
+import { Batch, lockRetryMs, maxBatchSize, nextBatchSize } from '../requests/batch.ts';
 import type { WriteRequest } from '../requests/write-request.ts';
-import { distinctSlots } from '../requests/write-request.ts';
+import type { LeaseScheduler, LeaseSchedulerDeps } from './lease-scheduler.ts';
 
-export interface LockerDeps extends LeaseSchedulerDeps {
+export interface RingLockerDeps extends LeaseSchedulerDeps {
   readonly leadership: LeadershipView;
   readonly locks: LockTable;
-  readonly failover: Pick<Failover, 'coordinatorOf'>;
 }
 
 /** Consecutive requests for the same locks. They share one position in the lock queues. */
 class LockGroup implements LockRequest, BatchOwner {
+  readonly locker: Locker;
   readonly lockIds: readonly number[];
-  readonly skipsLease: boolean;
   awaitedLocks = 0;
   /** The requests that are not part of a batch yet. */
   requests: WriteRequest[];
-  readonly #locker: Locker;
 
   constructor(locker: Locker, lockIds: readonly number[], request: WriteRequest) {
-    this.#locker = locker;
+    this.locker = locker;
     this.lockIds = lockIds;
-    this.skipsLease = request.skipsLease;
     this.requests = [request];
   }
 
   onLocked(): void {
-    this.#locker.startBatch(this);
+    if (!this.requests.every(isPending)) this.requests = this.requests.filter(isPending);
+    const first = this.requests[0];
+    if (first === undefined) this.locker.locks.release(this);
+    else this.locker.startBatch(this, first);
   }
 
-  onBatchDone(batch: Batch): void {
-    this.#locker.continueAfter(this, batch);
+  /** Releases the locks, or keeps the remaining requests ahead of later ones. */
+  onBatchDone({ deferred, resumeAfter }: Batch): void {
+    if (deferred !== undefined) this.requests = [...deferred, ...this.requests];
+    if (this.requests.length === 0) this.locker.locks.release(this);
+    else this.locker.continueWith(this, resumeAfter);
+  }
+
+  takeBatch(): Batch {
+    const { requests } = this;
+    const size = nextBatchSize(requests);
+    this.requests = size === requests.length ? [] : requests.splice(size);
+    return new Batch(requests, this);
   }
 }
 
-export class Locker {
-  readonly #deps: LockerDeps;
-  readonly #onLocked: (batch: Batch) => void;
-  readonly #scheduler: LeaseScheduler;
+abstract class Locker {
+  readonly locks: LockTable;
+  protected readonly listener: LockListener;
 
-  constructor(deps: LockerDeps, onLocked: (batch: Batch) => void) {
-    this.#deps = deps;
-    this.#onLocked = onLocked;
-    this.#scheduler = new LeaseScheduler(deps, onLocked);
-  }
-
-  /** True if the request needs no quorum read, and would get its locks immediately. */
-  isUncontended(request: WriteRequest): boolean {
-    const { locks } = this.#deps;
-    if (request.isSingleNode) return locks.isEmpty || locks.areFree(lockIdsOf(request));
-    const slot = request.slots.length === 1 ? request.slots[0] : undefined;
-    if (request.access !== 'overwrite' || request.isOrdered || slot === undefined) return false;
-    return locks.holderOf(slot) === undefined && this.#needsNoLease(slot);
+  constructor(locks: LockTable, listener: LockListener) {
+    this.locks = locks;
+    this.listener = listener;
   }
 
   lock(request: WriteRequest): void {
-    const { locks } = this.#deps;
-    const lockIds = lockIdsOf(request);
-    const only = lockIds.length === 1 ? lockIds[0] : undefined;
-    if (only === undefined && !request.isSingleNode) {
-      this.#scheduler.schedule(request);
-      return;
-    }
-    const last = only === undefined ? undefined : locks.lastWaiterFor(only);
-    if (last instanceof LockGroup && mayJoin(last, request)) last.requests.push(request);
-    else locks.acquire(new LockGroup(this, lockIds, request));
+    this.enqueue(request, this.lockIdsOf(request));
   }
 
   /** Starts the next batch of a group that holds its locks. */
-  startBatch(group: LockGroup): void {
-    const { locks, ring, system } = this.#deps;
-    if (!group.requests.every(isPending)) group.requests = group.requests.filter(isPending);
-    const first = group.requests[0];
-    const slot = group.lockIds[0] ?? 0;
-    if (first === undefined) locks.release(group);
-    else if (first.isSingleNode) this.#onLocked(takeBatch(group, nextBatchSize(group.requests)));
-    else if (!group.skipsLease && !this.#needsNoLease(slot, first.isOrdered))
-      this.#handOver(group, undefined);
-    // Just after a layout is retired, two nodes may both consider themselves the coordinator. A
-    // second round must not wait for that to end, because the retirement waits for its first round.
-    else if (group.skipsLease && first.origin !== 'internal' && ring.isDisputed)
-      system.timers.after(lockRetryMs, () => this.startBatch(group));
-    else this.#startInRing(group, slot);
+  abstract startBatch(group: LockGroup, first: WriteRequest): void;
+  protected abstract lockIdsOf(request: WriteRequest): readonly number[];
+
+  /** Runs the rest of a group under the same locks, except the requests that now need more. */
+  continueWith(group: LockGroup, resumeAfter: MaybePromise<void>): void {
+    const grown = group.requests.filter(
+      (request) => this.lockIdsOf(request).length > group.lockIds.length,
+    );
+    group.requests = group.requests.filter((request) => !grown.includes(request));
+    for (const request of grown) this.lock(request);
+    void Promise.resolve(resumeAfter).then(() => group.onLocked());
   }
 
-  #startInRing(group: LockGroup, slot: number): void {
-    const { decisions, inFlight, longWaits, system } = this.#deps;
-    const batch = takeBatch(group, nextBatchSize(group.requests));
+  protected enqueue(request: WriteRequest, lockIds: readonly number[]): void {
+    const last = lockIds.length === 1 ? this.locks.lastWaiterFor(lockIds[0] ?? 0) : undefined;
+    const mayJoin = last instanceof LockGroup && last.locker === this && last.lockIds.length === 1;
+    if (mayJoin && last.requests.length < maxBatchSize) last.requests.push(request);
+    else this.locks.acquire(new LockGroup(this, lockIds, request));
+  }
+}
+
+/** Locks keys on a single node. */
+export class KeyLocker extends Locker implements BatchOwner {
+  /** True if the request would get its locks immediately. */
+  isUncontended(request: WriteRequest): boolean {
+    return this.locks.isEmpty || this.locks.areFree(this.lockIdsOf(request));
+  }
+
+  /** For an uncontended request that executes at once. It takes its locks if it must run again. */
+  batchWithoutLocks(request: WriteRequest): Batch {
+    return new Batch([request], this);
+  }
+
+  onBatchDone({ deferred, first }: Batch): void {
+    if (deferred !== undefined) this.lock(first);
+  }
+
+  startBatch(group: LockGroup): void {
+    this.listener.onLocked(group.takeBatch());
+  }
+
+  protected lockIdsOf({ recordKeys }: WriteRequest): readonly number[] {
+    return [...new Set(recordKeys.map(({ hash32 }) => keyLockId(hash32)))];
+  }
+}
+
+abstract class RingLocker extends Locker {
+  protected readonly deps: RingLockerDeps;
+  protected readonly scheduler: LeaseScheduler;
+
+  constructor(deps: RingLockerDeps, listener: LockListener, scheduler: LeaseScheduler) {
+    super(deps.locks, listener);
+    this.deps = deps;
+    this.scheduler = scheduler;
+  }
+
+  override lock(request: WriteRequest): void {
+    const slots = this.lockIdsOf(request);
+    if (slots.length === 1) this.enqueue(request, slots);
+    else this.scheduler.schedule(request);
+  }
+
+  protected lockIdsOf({ recordKeys, slots }: WriteRequest): readonly number[] {
+    return recordKeys.length === slots.length ? slots : distinctSlots(recordKeys);
+  }
+
+  protected startLocally(group: LockGroup): void {
+    const { decisions, inFlight, longWaits, system } = this.deps;
+    const batch = group.takeBatch();
     batch.beganAtMs = system.clock.monotonicMs();
     batch.inFlight = inFlight.begin();
     batch.decisions = decisions.begin();
     if (batch.beganAtMs - batch.first.sinceMs > lockRetryMs)
       for (const request of batch.requests) request.onQueueAdvanced();
-    longWaits.record('queue', slot, batch.first.sinceMs, batch.beganAtMs);
-    this.#onLocked(batch);
+    longWaits.record('queue', group.lockIds[0] ?? 0, batch.first.sinceMs, batch.beganAtMs);
+    this.listener.onLocked(batch);
+  }
+}
+
+/** Locks a slot that this node coordinates, and leases any other. */
+export class SlotLocker extends RingLocker {
+  /** True if the request would get its lock immediately. */
+  isUncontended(request: WriteRequest): boolean {
+    const slot = request.slots.length === 1 ? request.slots[0] : undefined;
+    return (
+      slot !== undefined &&
+      this.locks.holderOf(slot) === undefined &&
+      this.#needsNoLease(slot, request)
+    );
   }
 
-  /** Releases the group's locks, or keeps its remaining requests ahead of later ones. */
-  continueAfter(group: LockGroup, { deferred, first, resumeAfter }: Batch): void {
-    if (deferred !== undefined) group.requests = [...deferred, ...group.requests];
-    if (group.requests.length === 0) this.#deps.locks.release(group);
-    else if (!first.isSingleNode && !group.skipsLease) this.#handOver(group, resumeAfter);
-    else {
-      const needsMore = (request: WriteRequest): boolean =>
-        lockIdsOf(request).length > group.lockIds.length;
-      const grown = group.requests.filter(needsMore);
-      group.requests = group.requests.filter((request) => !grown.includes(request));
-      for (const request of grown) this.lock(request);
-      void Promise.resolve(resumeAfter).then(() => this.startBatch(group));
-    }
+  startBatch(group: LockGroup, first: WriteRequest): void {
+    if (this.#needsNoLease(group.lockIds[0] ?? 0, first)) this.startLocally(group);
+    else this.continueWith(group, undefined);
   }
 
   /** The scheduler keeps requests in order without holding their lock while they wait. */
-  #handOver(group: LockGroup, resumeAfter: MaybePromise<void>): void {
-    this.#scheduler.scheduleInOrder(group.requests, resumeAfter);
-    this.#deps.locks.release(group);
+  override continueWith(group: LockGroup, resumeAfter: MaybePromise<void>): void {
+    this.scheduler.scheduleInOrder(group.requests, resumeAfter);
+    this.locks.release(group);
   }
 
-  #needsNoLease(slot: number, isOrdered = false): boolean {
-    const { failover, leadership, ring } = this.#deps;
-    const coordinator = isOrdered ? failover.coordinatorOf(slot) : ring.coordinatorOf(slot);
-    if (this.#scheduler.isClaimed(slot) || coordinator !== ring.self) return false;
+  #needsNoLease(slot: number, { coordinators }: WriteRequest): boolean {
+    const { leadership, ring } = this.deps;
+    const coordinator = coordinators.coordinatorOf(slot);
+    if (this.scheduler.isClaimed(slot) || coordinator !== ring.self) return false;
     return leadership.grantsLeases && !ring.isDisputed;
+  }
+}
+
+/** Takes only the local lock, for a request that `skipsLease`. */
+export class UnleasedLocker extends RingLocker {
+  startBatch(group: LockGroup, first: WriteRequest): void {
+    const { ring, system } = this.deps;
+    // Just after a layout is retired, two nodes may both consider themselves the coordinator. A
+    // second round must not wait for that to end, because the retirement waits for its first round.
+    if (first.origin !== 'internal' && ring.isDisputed)
+      system.timers.after(lockRetryMs, () => group.onLocked());
+    else this.startLocally(group);
   }
 }
 
 function isPending(request: WriteRequest): boolean {
   return request.isPending;
-}
-
-function mayJoin({ lockIds, requests, skipsLease }: LockGroup, request: WriteRequest): boolean {
-  return (
-    lockIds.length === 1 && requests.length < maxBatchSize && skipsLease === request.skipsLease
-  );
-}
-
-function takeBatch(group: LockGroup, size: number): Batch {
-  const { requests } = group;
-  group.requests = size === requests.length ? [] : requests.splice(size);
-  return new Batch(requests, group);
-}
-
-function lockIdsOf({ isSingleNode, recordKeys, slots }: WriteRequest): readonly number[] {
-  if (isSingleNode) return [...new Set(recordKeys.map(({ hash32 }) => keyLockId(hash32)))];
-  return recordKeys.length === slots.length ? slots : distinctSlots(recordKeys);
 }

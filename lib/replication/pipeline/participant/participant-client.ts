@@ -6,18 +6,16 @@ import { pooledCopy } from '../../../base/bytes.ts';
 import { hasCode } from '../../../base/errors.ts';
 import { peerKinds } from '../../../cluster/transport/peer-messages.ts';
 import { PeerError } from '../../../cluster/transport/transport.ts';
+import type { Lease } from '../../locks/leases.ts';
 import { timeoutForSize } from '../../messaging/deadlines.ts';
-import type { LeadershipView, PeerCallDeps } from '../../quorum/deps.ts';
 import { callMember } from '../../messaging/outbox.ts';
 import { isStrict } from '../../operations/quorum-policy.ts';
-import type { Failover } from '../../ordered/failover.ts';
+import type { LeadershipView, PeerCallDeps } from '../../quorum/deps.ts';
 import type { KeyLog, RemoteLogs } from '../../transactions/remote-logs.ts';
-import type { Lease } from '../../locks/leases.ts';
-import { decodeLogOutcomes, encodeShippedLogs } from './participant-messages.ts';
 import type { WriteRequest } from '../requests/write-request.ts';
+import { decodeLogOutcomes, encodeShippedLogs } from './participant-messages.ts';
 
 export interface ParticipantClientDeps extends PeerCallDeps {
-  readonly failover: Pick<Failover, 'untilSilent'>;
   readonly leadership: Pick<LeadershipView, 'heartbeat'>;
 }
 
@@ -66,7 +64,7 @@ async function send(
   member: number,
   logs: readonly KeyLog[],
 ): Promise<void> {
-  const { failover, leadership } = deps;
+  const { leadership } = deps;
   const [first] = logs;
   assert(first !== undefined, 'a participant must have a log');
   const sent = logs.map(({ operations }) => operations);
@@ -84,9 +82,9 @@ async function send(
   const message = { kind: peerKinds.executeLogs, body };
   // Loading a large collection can take longer than one timeout.
   const call = callMember(deps, member, message, 3 * timeoutForSize(deps, body.length));
-  const response = await (request.isOrdered ? failover.untilSilent(member, call) : call).then(
-    (bytes) => pooledCopy(bytes),
-  );
+  const response = await request.coordinators
+    .watch(member, call)
+    .then((bytes) => pooledCopy(bytes));
   const outcomes = decodeLogOutcomes(response, () => leadership.heartbeat());
   for (const [at, log] of logs.entries()) {
     const [operations = [], outcome] = [sent[at], outcomes[at]];

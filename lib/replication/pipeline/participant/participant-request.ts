@@ -15,9 +15,9 @@ import { controlOperations } from '../../transactions/remote-logs.ts';
 import type { StepCache } from '../../transactions/step-cache.ts';
 import type { DatabaseKey, RunOperation } from '../../transactions/transaction.ts';
 import type { TransactionAttempt } from '../../transactions/transaction-attempt.ts';
-import type { ShippedLog } from './participant-messages.ts';
 import { TransactionRequest } from '../requests/transaction-request.ts';
 import type { WriteRequest } from '../requests/write-request.ts';
+import type { ShippedLog } from './participant-messages.ts';
 
 export interface ParticipantDeps {
   readonly locator: KeyLocator;
@@ -51,6 +51,7 @@ export class ParticipantRequest extends TransactionRequest<readonly OperationRes
         withRepeatableDots(deps, log, options, () => executeLog(deps, txn, key, log.operations)),
       steps,
     );
+    this.mode = 'participant';
     this.schedule = schedule;
   }
 

@@ -18,20 +18,19 @@ import type { Timestamp } from '../../../model/causal/hybrid-clock.ts';
 import type { KeyLocator } from '../../../storage/records/record-key.ts';
 import type { StagedRow } from '../../../storage/replica/record-store.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
-import type { OperationSettings } from '../../quorum/deps.ts';
+import type { GrantedLease, LeaseGrantor, LeaseUse } from '../../locks/lease-grantor.ts';
 import { quorumPolicy, soleWriterPolicy } from '../../operations/quorum-policy.ts';
+import type { OperationSettings } from '../../quorum/deps.ts';
 import type { LogOutcome } from '../../transactions/remote-logs.ts';
 import { StepCache } from '../../transactions/step-cache.ts';
 import type { RunOperation } from '../../transactions/transaction.ts';
-import type { BatchOwner } from '../requests/batch.ts';
+import type { BatchOwner, LockListener } from '../requests/batch.ts';
 import { Batch, nextBatchSize } from '../requests/batch.ts';
-import type { GrantedLease, LeaseGrantor, LeaseUse } from '../../locks/lease-grantor.ts';
+import type { Submitter, WriteRequest } from '../requests/write-request.ts';
 import type { ShippedLog, ShippedLogs } from './participant-messages.ts';
 import { decodeShippedLogs, encodeLogOutcomes } from './participant-messages.ts';
 import type { ParticipantDeps } from './participant-request.ts';
 import { ParticipantRequest } from './participant-request.ts';
-import type { WritePipeline } from '../pipeline.ts';
-import type { WriteRequest } from '../requests/write-request.ts';
 
 export interface ParticipantServiceDeps {
   readonly locator: KeyLocator;
@@ -41,7 +40,8 @@ export interface ParticipantServiceDeps {
   readonly system: System;
 }
 
-type Pipeline = Pick<WritePipeline, 'submit' | 'loadLocked'>;
+/** The lease holds the locks, so this service forms the batches. */
+type Pipeline = Submitter & LockListener;
 
 /** Delays between checks for a commit that may still be on its way. */
 const arrivalDelaysMs = [1, 2, 5, 10, 20, 50, 100];
@@ -195,7 +195,7 @@ class Participation implements BatchOwner, LeaseUse {
     const batch = new Batch(this.#waiting.splice(0, nextBatchSize(this.#waiting)), this);
     batch.beganAtMs = this.#deps.system.clock.monotonicMs();
     batch.nowMs = this.#nowMs;
-    this.#pipeline.loadLocked(batch);
+    this.#pipeline.onLocked(batch);
   };
 
   end(mayBeCommitted: boolean): MaybePromise<void> {

@@ -10,15 +10,22 @@ import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
 import { distinctKeys } from '../../../storage/records/record-key.ts';
 import type { Lease } from '../../locks/leases.ts';
-import type { OrderedState } from '../claim/ordered-state.ts';
-import type { WriteRequest } from './write-request.ts';
+import type { ModeName, WriteRequest } from './write-request.ts';
 
 /** Any more requests would miss their time slice and be loaded repeatedly. */
 export const maxBatchSize = 300;
 /** The same limit for requests with many keys. A single request may have more. */
 const maxBatchKeys = 8192;
 
+/** Delay before a request tries again for a lease, or for a ring that is not ready. */
+export const lockRetryMs = 20;
+
 const none: readonly never[] = [];
+
+export interface LockListener {
+  /** Called when a batch holds its locks. */
+  onLocked(batch: Batch): void;
+}
 
 /** The holder of a batch's locks. */
 export interface BatchOwner {
@@ -29,22 +36,18 @@ export interface BatchOwner {
 export class Batch {
   requests: readonly WriteRequest[] = none;
   first: WriteRequest;
-  readonly isOrdered: boolean;
+  /** The commit mode of all its requests. */
+  readonly mode: ModeName;
   /** The distinct keys of the requests. */
   recordKeys: readonly RecordKey[] = none;
   /** The keys that this node loads. A cross-group transaction leaves the others to their coordinators. */
   localKeys: readonly RecordKey[] = none;
-  /** The highest R among the requests that read, and whether any uses the default. */
-  maxR = 0;
-  usesDefaultR = false;
   /** The time for expiry, if it must stay the same over several runs. */
   nowMs: number | undefined;
-  /** The holder of the locks, or undefined if the batch executes without any. */
-  readonly owner: BatchOwner | undefined;
+  readonly owner: BatchOwner;
   /** Set if the keys were locked through a lease. */
   lease: Lease | undefined;
-  /** Set by the claim stage: the uncommitted writes, and the release of that stage's locks. */
-  ordered: OrderedState | undefined;
+  /** Releases what the claim stage has acquired. */
   unclaim: (() => void) | undefined;
   /** On a fallback, the owner on whose behalf it executes. */
   hintTarget: number | undefined;
@@ -58,10 +61,10 @@ export class Batch {
   /** The deferred requests keep their place in the queue until this resolves. */
   resumeAfter: MaybePromise<void> = undefined;
 
-  constructor(requests: readonly WriteRequest[], owner: BatchOwner | undefined) {
+  constructor(requests: readonly WriteRequest[], owner: BatchOwner) {
     this.first = requests[0] as WriteRequest;
     this.owner = owner;
-    this.isOrdered = this.first.isOrdered;
+    this.mode = this.first.mode;
     this.restart(requests);
   }
 
@@ -70,11 +73,6 @@ export class Batch {
     this.requests = requests;
     this.first = requests[0] as WriteRequest;
     this.deferred = undefined;
-    for (const { access, isOrdered, r } of requests) {
-      if (access !== 'modify' && !isOrdered) continue;
-      if (r === undefined) this.usesDefaultR = true;
-      else this.maxR = Math.max(this.maxR, r);
-    }
     this.recordKeys =
       requests.length === 1
         ? this.first.recordKeys
@@ -100,7 +98,7 @@ export class Batch {
   /** Releases the locks. */
   finish(): void {
     this.unclaim?.();
-    this.owner?.onBatchDone(this);
+    this.owner.onBatchDone(this);
     this.decisions?.end();
     this.inFlight?.end();
   }
@@ -111,8 +109,8 @@ export function nextBatchSize(queue: readonly WriteRequest[]): number {
   const limit = Math.min(queue.length, maxBatchSize);
   let keyCount = 0;
   for (let at = 0; at < limit; at += 1) {
-    const { isOrdered, recordKeys, runsAlone } = queue[at] as WriteRequest;
-    if (isOrdered !== queue[0]?.isOrdered) return at;
+    const { mode, recordKeys, runsAlone } = queue[at] as WriteRequest;
+    if (mode !== queue[0]?.mode) return at;
     keyCount += recordKeys.length;
     if (runsAlone || keyCount > maxBatchKeys) return Math.max(1, at);
   }

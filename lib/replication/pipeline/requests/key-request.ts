@@ -9,16 +9,13 @@ import { coversDot } from '../../../model/causal/version-vector.ts';
 import { holdsCollection } from '../../../model/causal/visibility.ts';
 import type { VisibleValue } from '../../../model/strings/update.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
+import { distinctKeys } from '../../../storage/records/record-key.ts';
 import type { StagedRow } from '../../../storage/replica/record-store.ts';
 import type { StagedRecord } from '../../../storage/replica/staged-record.ts';
 import { copyPutRequest, copyUpdate } from '../../operations/borrowed.ts';
 import type { UpdateResult } from '../../operations/coordinator.ts';
 import type { BlindSet } from '../../operations/update-core.ts';
-import {
-  BlindSetResult,
-  executeSecondRound,
-  isBlindSet,
-} from '../../operations/update-core.ts';
+import { BlindSetResult, executeSecondRound, isBlindSet } from '../../operations/update-core.ts';
 import type { TransactionAttempt } from '../../transactions/transaction-attempt.ts';
 import type { ForwardedKeyWrite } from './forward-messages.ts';
 import { decodeUpdateResult, encodeUpdateResult } from './forward-messages.ts';
@@ -93,22 +90,17 @@ export class KeyRequest extends WriteRequest<UpdateResult> {
     return new BlindSetResult(rows[0]?.row ?? emptyBytes);
   }
 
-  /** True if the write may replace a corrupt record that cannot be repaired. */
-  get replacesCorrupt(): boolean {
-    if (this.access !== 'modify') return this.access === 'overwrite';
-    // A ring must repair the record instead, because a leaf check does not supply its value.
-    return this.isSingleNode && this.write.op === 'update' && this.write.update.kind === 'delete';
+  get isDelete(): boolean {
+    return this.write.op === 'update' && this.write.update.kind === 'delete';
   }
 
-  /**
-   * True if the write may replace a collection that this replica has missed. Its elements would
-   * survive unless they are read first.
-   */
-  mayReplaceUnseenCollection({ vv }: StagedRecord): boolean {
+  /** This replica may also have missed the collection. Its elements survive unless they are read first. */
+  mayReplaceCollection(staged: StagedRecord): boolean {
     const { write } = this;
+    if (staged.holdsCollection()) return true;
     if (write.op === 'second-round') return write.unseen.some(holdsCollection);
     const context = write.op === 'put' ? write.request.context : write.options?.context;
-    return context !== undefined && !context.every((dot) => coversDot(vv, dot));
+    return context !== undefined && !context.every((dot) => coversDot(staged.vv, dot));
   }
 
   ignoresValue(): boolean {
@@ -125,8 +117,13 @@ export class KeyRequest extends WriteRequest<UpdateResult> {
         executeSecondRound(staged, write.first, write.unseen, write.maxSkew),
       );
     // A corrupt record reads as absent, so DEL would find nothing to supersede.
-    if (staged.isCorrupt && this.isSingleNode) view.updateRecord(staged, emptyValue);
+    if (staged.isCorrupt && this.access === 'modify') view.updateRecord(staged, emptyValue);
     return view.updateRecord(staged, write.update, write.options);
+  }
+
+  /** Deleting a collection may need the records of its counters. */
+  prepareRerun({ view }: TransactionAttempt): void {
+    this.recordKeys = distinctKeys([...this.recordKeys, ...view.missing]);
   }
 
   retainBuffers(): void {

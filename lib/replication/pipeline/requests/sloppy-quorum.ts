@@ -14,9 +14,9 @@ import type { RedisError } from '../../../base/errors.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
 import type { StagedRow } from '../../../storage/replica/record-store.ts';
+import { isStrict } from '../../operations/quorum-policy.ts';
 import type { OperationSettings } from '../../quorum/deps.ts';
 import { tooFewReplicasError } from '../../quorum/quorum-errors.ts';
-import { isStrict } from '../../operations/quorum-policy.ts';
 import { fallbackRoutes, ownerRoutes } from '../../quorum/routes.ts';
 import type { Batch } from './batch.ts';
 import type { WriteRequest } from './write-request.ts';
@@ -86,22 +86,8 @@ export function sloppyQuorumError(
   return undefined;
 }
 
-/**
- * Returns a key's read quorum: the highest R in the batch. It is lowered to the number of live owners
- * if all the requests only overwrite the key.
- */
-export function batchReadQuorum(
-  deps: SloppyQuorumDeps,
-  batch: Batch,
-  recordKey: RecordKey,
-): number {
-  const { ring, settings } = deps;
-  const r = Math.max(batch.maxR, batch.usesDefaultR ? settings().quorum(recordKey.db).r : 1);
-  const up = ring.countUp(ring.ownersOf(recordKey.slot));
-  return up < r && onlyOverwrites(deps, batch, recordKey) ? up : r;
-}
-
-function onlyOverwrites(
+/** True if the requests only overwrite the key, and so may read fewer than R owners. */
+export function onlyOverwrite(
   deps: SloppyQuorumDeps,
   { requests }: Batch,
   recordKey: RecordKey,

@@ -9,9 +9,14 @@ import type { MaybePromise } from '../../../base/maybe-promise.ts';
 import type { VisibleValue } from '../../../model/strings/update.ts';
 import type { KeyLocator, RecordKey } from '../../../storage/records/record-key.ts';
 import { distinctKeys } from '../../../storage/records/record-key.ts';
-import { RemoteLogs } from '../../transactions/remote-logs.ts';
+import type { PointLookupMode } from '../../../storage/replica/point-lookup.ts';
+import type { StagedRecord } from '../../../storage/replica/staged-record.ts';
 import { StepCache } from '../../transactions/step-cache.ts';
-import type { PopRecipient, TransactionOptions, UnackedPop } from '../../transactions/transaction.ts';
+import type {
+  PopRecipient,
+  TransactionOptions,
+  UnackedPop,
+} from '../../transactions/transaction.ts';
 import type { TransactionAttempt } from '../../transactions/transaction-attempt.ts';
 import type { RequestOrigin } from './write-request.ts';
 import { WriteRequest } from './write-request.ts';
@@ -21,10 +26,7 @@ const maxKeys = 1_000_000;
 
 export class TransactionRequest<T = unknown> extends WriteRequest<T> {
   readonly options: TransactionOptions<T>;
-  readonly steps: StepCache;
-  /** Created when the transaction first runs on a node that does not own every key. */
-  remoteLogs: RemoteLogs | undefined;
-  reruns = 0;
+  readonly #steps: StepCache;
   readonly #body: (txn: TransactionAttempt) => T;
 
   constructor(
@@ -40,7 +42,7 @@ export class TransactionRequest<T = unknown> extends WriteRequest<T> {
     );
     this.options = options;
     this.#body = body;
-    this.steps = steps;
+    this.#steps = steps;
     this.identity = options.traits?.identity;
     this.skipsLease = options.traits?.skipsLease === true;
     if (!this.isExtensible) this.deadlineMs = options.deadlineMs ?? 0;
@@ -96,11 +98,20 @@ export class TransactionRequest<T = unknown> extends WriteRequest<T> {
     return this.access === 'modify' && this.origin !== 'internal' && !this.skipsLease;
   }
 
-  /** Returns the logs for a run under this lease. */
-  beginRemoteRun(lease: object | undefined): RemoteLogs {
-    this.remoteLogs ??= new RemoteLogs();
-    this.remoteLogs.beginRun(lease);
-    return this.remoteLogs;
+  override get steps(): StepCache {
+    return this.#steps;
+  }
+
+  override get looksUp(): PointLookupMode | undefined {
+    return this.options.looksUp;
+  }
+
+  override get keyByKey(): (() => MaybePromise<T>) | undefined {
+    return this.options.keyByKey;
+  }
+
+  mayReplaceCollection(staged: StagedRecord): boolean {
+    return this.access === 'overwrite' && staged.holdsCollection();
   }
 
   ignoresValue(recordKey: RecordKey): boolean {
@@ -135,10 +146,6 @@ export class TransactionRequest<T = unknown> extends WriteRequest<T> {
     return remote.decode(bytes, this.sinceMs);
   }
 
-  /**
-   * Adds the data that `attempt` was missing. `mayLoad` is false for keys that are not available on
-   * this node. Throws if the transaction exceeds a limit.
-   */
   prepareRerun(attempt: TransactionAttempt, mayLoad: (recordKey: RecordKey) => boolean): void {
     const { missing, stagedRecords } = attempt.view;
     if (missing.length > 0) this.steps.recordMiss(attempt.lastValidStep, attempt.lastValidCommand);

@@ -9,12 +9,17 @@ import { postponedPollMs } from '../../../cluster/transport/busy-periods.ts';
 import type { Transport } from '../../../cluster/transport/transport.ts';
 import type { VisibleValue } from '../../../model/strings/update.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
+import type { PointLookupMode } from '../../../storage/replica/point-lookup.ts';
 import type { StagedRow } from '../../../storage/replica/record-store.ts';
+import type { StagedRecord } from '../../../storage/replica/staged-record.ts';
 import { timeoutForSize } from '../../messaging/deadlines.ts';
-import type { OperationSettings } from '../../quorum/deps.ts';
+import type { TimeoutListener, TimeoutQueue } from '../../messaging/timeout-queue.ts';
 import { defaultPolicy, type QuorumPolicy } from '../../operations/quorum-policy.ts';
 import type { RequestIdentity } from '../../operations/request-identity.ts';
-import type { TimeoutListener, TimeoutQueue } from '../../messaging/timeout-queue.ts';
+import type { OperationSettings } from '../../quorum/deps.ts';
+import { announcedCoordinators, type Coordinators } from '../../quorum/routes.ts';
+import { RemoteLogs } from '../../transactions/remote-logs.ts';
+import { StepCache } from '../../transactions/step-cache.ts';
 import type { PopRecipient, UnackedPop } from '../../transactions/transaction.ts';
 import type { TransactionAttempt } from '../../transactions/transaction-attempt.ts';
 
@@ -36,6 +41,15 @@ export type RequestOrigin = 'client' | 'nested' | 'peer' | 'internal';
  *   context    it replaces the siblings that its causal context covers
  */
 export type Access = 'modify' | 'overwrite' | 'context';
+
+/** The commit modes, each of which has a file in modes/. */
+export type ModeName = 'single-node' | 'direct' | 'ordered' | 'participant';
+
+/** The entrance of the pipeline. */
+export interface Submitter {
+  /** Returns the request's result once its writes are committed. */
+  submit<T>(request: WriteRequest<T>): MaybePromise<T>;
+}
 
 /** The reply stage. */
 export interface RequestListener {
@@ -66,6 +80,9 @@ export interface DeadlineDeps {
 
 /** While its queue advances, a request may wait for this many request timeouts. */
 export const queueTimeouts = 2;
+const noCoordinators = announcedCoordinators({ coordinatorOf: () => undefined });
+/** Shared by the requests that never wait for a step. */
+const noSteps = new StepCache();
 const noSlots: readonly number[] = [];
 const resultCodes: ReadonlySet<ErrorCode> = new Set([
   'generic',
@@ -83,8 +100,9 @@ export abstract class WriteRequest<T = unknown> implements TimeoutListener {
   recordKeys: readonly RecordKey[];
   /** The distinct slots of the declared keys. Empty on a single node. */
   slots: readonly number[] = noSlots;
-  /** True if the ring had one member when the request arrived. */
-  isSingleNode = false;
+  /** The commit mode of the current attempt, and that mode's view of the coordinators. */
+  mode: ModeName = 'single-node';
+  coordinators: Coordinators = noCoordinators;
   isPending = true;
   hasExecuted = false;
   /** True while a lease keeps the local copy of the keys equal to a read quorum's. */
@@ -97,8 +115,6 @@ export abstract class WriteRequest<T = unknown> implements TimeoutListener {
    */
   skipsLease = false;
   policy: QuorumPolicy = defaultPolicy;
-  /** True if the request uses ordered commit. */
-  isOrdered = false;
   /** Set once an ordered request has been forwarded. */
   identity: RequestIdentity | undefined;
   /** True if the request depends on its keys, but executes without a read quorum. */
@@ -114,6 +130,10 @@ export abstract class WriteRequest<T = unknown> implements TimeoutListener {
   /** Created when the first attempt fails. */
   retries: RetryState | undefined;
   waitsFor: RequestWait | undefined;
+  /** The number of times that a transaction has run speculatively. */
+  reruns = 0;
+  /** Created when a transaction first runs on a node that does not own every key. */
+  remoteLogs: RemoteLogs | undefined;
   /** The times of arrival, admission and expiry on the monotonic clock. Unused on a single node. */
   arrivedAtMs = 0;
   sinceMs = 0;
@@ -154,6 +174,32 @@ export abstract class WriteRequest<T = unknown> implements TimeoutListener {
   /** Encodes a result for `decodeResult`, or returns undefined if the request has no such form. */
   abstract encodeResult(value: T, pop: UnackedPop | undefined): Buffer | undefined;
 
+  /**
+   * Adds the data that a speculative run was missing. `mayLoad` is false for keys that are not
+   * available on this node. Throws if the request exceeds a limit.
+   */
+  abstract prepareRerun(
+    attempt: TransactionAttempt,
+    mayLoad: (recordKey: RecordKey) => boolean,
+  ): void;
+  /** True if the request may replace a collection, whose elements it must then supersede. */
+  abstract mayReplaceCollection(staged: StagedRecord): boolean;
+
+  /** The results of the asynchronous steps that earlier runs have started. */
+  get steps(): StepCache {
+    return noSteps;
+  }
+
+  /** Set if the request needs only some elements of its collections. */
+  get looksUp(): PointLookupMode | undefined {
+    return undefined;
+  }
+
+  /** Produces the result from separate requests for each key, which are not atomic together. */
+  get keyByKey(): (() => MaybePromise<T>) | undefined {
+    return undefined;
+  }
+
   /** Produces the result if no node can execute the request. */
   get otherwise(): (() => MaybePromise<T>) | undefined {
     return undefined;
@@ -171,6 +217,13 @@ export abstract class WriteRequest<T = unknown> implements TimeoutListener {
   /** True if the request can use keys that the executing node does not own. */
   get maySpanGroups(): boolean {
     return false;
+  }
+
+  /** Returns the logs of remote keys for a run under this lease. */
+  beginRemoteRun(lease: object | undefined): RemoteLogs {
+    this.remoteLogs ??= new RemoteLogs();
+    this.remoteLogs.beginRun(lease);
+    return this.remoteLogs;
   }
 
   get isRouted(): boolean {
@@ -213,17 +266,8 @@ export abstract class WriteRequest<T = unknown> implements TimeoutListener {
     this.fail(error);
   }
 
-  /** An earlier attempt that may have been applied overrides a later refusal. */
-  errorToReport(error: unknown): unknown {
-    const { retries } = this;
-    if (retries?.uncertainty === undefined || retries.isFinal) return error;
-    return this.isOrdered && isResultError(error) ? error : retries.uncertainty;
-  }
-
-  enter(listener: RequestListener, isSingleNode: boolean): void {
+  enter(listener: RequestListener): void {
     this.#listener = listener;
-    this.isSingleNode = isSingleNode;
-    if (!isSingleNode) this.slots = distinctSlots(this.recordKeys);
   }
 
   succeed(value: T): void {
@@ -304,11 +348,6 @@ export interface RetryState {
 /** True for an error that a command has returned after it has run. */
 export function isResultError(error: unknown): boolean {
   return error instanceof RedisError && (error.isResult || resultCodes.has(error.code));
-}
-
-export function distinctSlots(recordKeys: readonly RecordKey[]): readonly number[] {
-  const only = recordKeys.length === 1 ? recordKeys[0] : undefined;
-  return only === undefined ? [...new Set(recordKeys.map(({ slot }) => slot))] : [only.slot];
 }
 
 /** The error for a request that timed out before it wrote anything. */

@@ -14,12 +14,12 @@ import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import type { PeerRequest, Transport } from '../../../cluster/transport/transport.ts';
 import { refusalText } from '../../../cluster/transport/transport.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
-import type { UpdateResult } from '../../operations/coordinator.ts';
-import type { LeadershipView } from '../../quorum/deps.ts';
 import { maxMessageBytes } from '../../messaging/outbox.ts';
+import type { UpdateResult } from '../../operations/coordinator.ts';
 import type { QuorumPolicy } from '../../operations/quorum-policy.ts';
 import type { RequestIdentity } from '../../operations/request-identity.ts';
 import { CommittedEarlier } from '../../operations/request-identity.ts';
+import type { LeadershipView } from '../../quorum/deps.ts';
 import type { TransactionTraits } from '../../transactions/transaction.ts';
 import type {
   ForwardedIdentity,
@@ -33,7 +33,7 @@ import {
   writeForwardedResult,
 } from '../requests/forward-messages.ts';
 import { KeyRequest } from '../requests/key-request.ts';
-import type { WritePipeline } from '../pipeline.ts';
+import type { Submitter } from '../requests/write-request.ts';
 
 export interface ForwardServiceDeps {
   readonly forwardedTransactions: InFlight;
@@ -57,14 +57,10 @@ const tokenAgeMs = 300;
 
 export class ForwardService {
   readonly #deps: ForwardServiceDeps;
-  readonly #pipeline: Pick<WritePipeline, 'submit'>;
+  readonly #pipeline: Submitter;
   readonly #runCommands: RunCommands;
 
-  constructor(
-    deps: ForwardServiceDeps,
-    pipeline: Pick<WritePipeline, 'submit'>,
-    runCommands: RunCommands,
-  ) {
+  constructor(deps: ForwardServiceDeps, pipeline: Submitter, runCommands: RunCommands) {
     this.#deps = deps;
     this.#pipeline = pipeline;
     this.#runCommands = runCommands;

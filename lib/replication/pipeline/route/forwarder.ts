@@ -14,11 +14,9 @@ import { peerKinds } from '../../../cluster/transport/peer-messages.ts';
 import { PeerError } from '../../../cluster/transport/transport.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
 import { transferMs } from '../../messaging/deadlines.ts';
-import type { PeerCallDeps } from '../../quorum/deps.ts';
-import type { OperationCounts } from '../../operations/operation-counts.ts';
 import type { OutboxMessage } from '../../messaging/outbox.ts';
 import { callMember, Outbox } from '../../messaging/outbox.ts';
-import { NoResponseError } from '../../quorum/quorum-errors.ts';
+import type { OperationCounts } from '../../operations/operation-counts.ts';
 import {
   defaultPolicy,
   isStrict,
@@ -26,7 +24,13 @@ import {
   quorumPolicy,
 } from '../../operations/quorum-policy.ts';
 import type { Failover } from '../../ordered/failover.ts';
-import type { ForwardedCommands, ForwardedIdentity, ForwardedResult } from '../requests/forward-messages.ts';
+import type { PeerCallDeps } from '../../quorum/deps.ts';
+import { NoResponseError } from '../../quorum/quorum-errors.ts';
+import type {
+  ForwardedCommands,
+  ForwardedIdentity,
+  ForwardedResult,
+} from '../requests/forward-messages.ts';
 import {
   readForwardedResult,
   writeForwardedCommands,
@@ -38,7 +42,7 @@ import type { RequestWait, WriteRequest } from '../requests/write-request.ts';
 
 export interface ForwarderDeps extends PeerCallDeps {
   readonly counts: OperationCounts;
-  readonly failover: Pick<Failover, 'untilSilent'>;
+  readonly failover: Pick<Failover, 'watch'>;
   /** The forwarded messages in flight, for which a node waits before it exits. */
   readonly forwardedTransactions: InFlight;
   readonly replica: Replica;
@@ -65,10 +69,12 @@ export class Forwarder {
     );
   }
 
-  forward(member: number, request: WriteRequest): void {
+  /** If `isWatched`, the request fails as soon as the member falls silent. */
+  forward(member: number, request: WriteRequest, isWatched: boolean): void {
     this.#deps.counts.forwards += 1;
-    if (request instanceof KeyRequest) this.#forwardKeyWrite(member, request);
-    else if (request instanceof TransactionRequest) this.#forwardTransaction(member, request);
+    if (request instanceof KeyRequest) this.#forwardKeyWrite(member, request, isWatched);
+    else if (request instanceof TransactionRequest)
+      this.#forwardTransaction(member, request, isWatched);
   }
 
   /** Runs commands on a particular member, as CLIENT KILL does, and returns their encoded reply. */
@@ -87,12 +93,12 @@ export class Forwarder {
     return result;
   }
 
-  #forwardKeyWrite(member: number, request: KeyRequest): void {
+  #forwardKeyWrite(member: number, request: KeyRequest, isWatched: boolean): void {
     const { replica, ring, settings } = this.#deps;
     const { recordKey, write, skipsLease } = request;
     assert(write.op !== 'second-round', 'a second round must run on the node that ran the first');
     const { r, configuredW } = settings().quorum(recordKey.db);
-    const message = this.#messageFor(member, request.valueBytes, failsOverEarly(request));
+    const message = this.#messageFor(member, request.valueBytes, isWatched);
     const timeoutMs = Math.max(0, Math.floor(request.deadlineMs - message.createdAtMs));
     writeForwardedKeyRequest(message.body, {
       recordKey,
@@ -110,7 +116,7 @@ export class Forwarder {
     request.waitsFor = message;
   }
 
-  #forwardTransaction(member: number, request: TransactionRequest): void {
+  #forwardTransaction(member: number, request: TransactionRequest, isWatched: boolean): void {
     const { options, skipsLease } = request;
     const { remote } = options;
     const traits = skipsLease ? { ...options.traits, skipsLease } : options.traits;
@@ -132,6 +138,7 @@ export class Forwarder {
       member,
       { commands, timeoutMs, policy, identity, traits },
       request,
+      isWatched,
     );
   }
 
@@ -168,12 +175,9 @@ export class Forwarder {
     member: number,
     request: ForwardedCommands,
     receiver: ResultReceiver,
+    isWatched = false,
   ): ForwardMessage {
-    const message = this.#messageFor(
-      member,
-      request.commands.length,
-      receiver instanceof TransactionRequest && failsOverEarly(receiver),
-    );
+    const message = this.#messageFor(member, request.commands.length, isWatched);
     writeForwardedCommands(message.body, request);
     message.add(receiver, request.timeoutMs);
     return message;
@@ -182,14 +186,6 @@ export class Forwarder {
   #commandTimeoutMs(): number {
     return this.#deps.settings().timeoutMs * commandTimeouts;
   }
-}
-
-/**
- * True if the request is retried as soon as its executor falls silent. A retry waits longer,
- * because the request itself may have caused the stall.
- */
-function failsOverEarly({ isOrdered, retries }: WriteRequest): boolean {
-  return isOrdered && !(retries?.lastError instanceof NoResponseError);
 }
 
 const initialBufferBytes = 1024;
@@ -222,7 +218,7 @@ class ForwardMessage implements OutboxMessage, RequestWait {
     const deliver = (reply: Buffer): void => this.#deliver(reply);
     const message = { kind: peerKinds.forward, body: this.body.finish(), onPart: deliver };
     const call = callMember(this.#deps, this.member, message, this.#timeoutMs);
-    (this.#isWatched ? this.#deps.failover.untilSilent(this.member, call) : call).listen(
+    (this.#isWatched ? this.#deps.failover.watch(this.member, call) : call).listen(
       (reply) => {
         deliver(reply);
         this.#end(undefined);

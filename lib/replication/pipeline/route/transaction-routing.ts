@@ -9,7 +9,7 @@ import { slotOf } from '../../../model/ring/slots.ts';
 import type { KeyLocator, RecordKey } from '../../../storage/records/record-key.ts';
 import type { QuorumOverrides } from '../../operations/coordinator.ts';
 import type { OperationSettings } from '../../quorum/deps.ts';
-import { ownerRoutes } from '../../quorum/routes.ts';
+import { hasRemoteKeys, ownerRoutes } from '../../quorum/routes.ts';
 import { commonKeyPrefix } from './common-key-prefix.ts';
 
 /** The prefix only affects routing, so a sample of the keys is enough. */
@@ -47,11 +47,6 @@ export function chooseExecutor(
       target ?? commonKeyPrefix(recordKeys.slice(0, maxPrefixKeys).map(({ key }) => key)),
     )
   );
-}
-
-/** True if some keys are not owned by every member. */
-export function hasRemoteKeys(ring: RingView): boolean {
-  return ring.active.length > ring.n;
 }
 
 /** True if this node can run a cross-group transaction on the keys, which needs all their quorums. */
