@@ -390,7 +390,7 @@ export const mutants: readonly Mutant[] = [
     why: 'a hint is deleted before its target has synced it to disk',
     edits: [
       {
-        file: 'lib/replication/handoff/synced-push.ts',
+        file: 'lib/replication/replicator/synced-push.ts',
         find: 'replicateFlags.synced',
         replace: '0',
       },

@@ -15,19 +15,16 @@ import { mapKey } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import { Worker } from '../../base/runtime/worker.ts';
-import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import { PeerError } from '../../cluster/transport/transport.ts';
 import type { Layout } from '../../model/ring/layout.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { Hint, HintStore } from '../../storage/replica/hint-store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
-import { isPeerCorruptionError } from '../quorum/damage-tracker.ts';
-import { timeoutForSize } from '../messaging/deadlines.ts';
-import type { PeerCallDeps } from '../quorum/deps.ts';
 import type { OperationCounts } from '../operations/operation-counts.ts';
-import { encodeCommit } from '../replicator/commit-messages.ts';
+import { isPeerCorruptionError } from '../quorum/damage-tracker.ts';
+import type { PeerCallDeps } from '../quorum/deps.ts';
+import { allOwnersOf, pushTransactionDurably } from '../replicator/synced-push.ts';
 import { type HintBatch, readHintBatches } from './hint-batches.ts';
-import { allOwnersOf, pushRecordDurably } from './synced-push.ts';
 
 interface HintedHandoffDeps extends PeerCallDeps {
   readonly background: AdmissionController;
@@ -38,8 +35,6 @@ interface HintedHandoffDeps extends PeerCallDeps {
 }
 
 const periodMs = 1000;
-/** A larger message would stall its receiver. */
-const maxAtomicBytes = 64 * 1024 * 1024;
 /** Interval between searches while stray hints remain undelivered. */
 const searchMs = 5000;
 
@@ -198,26 +193,14 @@ export class HintedHandoff {
     );
   }
 
-  /** Sends the hints to these nodes and removes each once it is on their disks. */
+  /** Sends the hints to these nodes and removes them once they are on their disks. */
   async #pushAndRemove(target: Buffer, batch: HintBatch, to: readonly number[]): Promise<void> {
     const { hints, counts } = this.#deps;
-    if (batch.length > 1) await this.#pushAtomically(batch, to);
-    const complete = async ({ recordKey, record, row }: Hint): Promise<void> => {
-      await pushRecordDurably(this.#deps, recordKey, record, to);
+    await pushTransactionDurably(this.#deps, batch, to);
+    const remove = async ({ recordKey, row }: Hint): Promise<void> => {
       if (await hints.removeIfUnchanged(target, recordKey, row)) counts.hintsDelivered += 1;
     };
-    await Promise.all(batch.map(complete));
-  }
-
-  /** Sends the hints as one transaction. Its receivers do not sync it, and may refuse it. */
-  async #pushAtomically(batch: HintBatch, to: readonly number[]): Promise<void> {
-    const { replica, ring, transport } = this.#deps;
-    if (batch.reduce((sum, { row }) => sum + row.length, 0) > maxAtomicBytes) return;
-    const header = { layout: ring.version, leaseId: 0, pop: undefined, reportsUnseen: false };
-    const body = encodeCommit(header, batch, replica.flushed);
-    const timeoutMs = timeoutForSize(this.#deps, body.length);
-    const peers = to.filter((member) => member !== ring.self).map((member) => ring.idOf(member));
-    await Promise.all(peers.map((peer) => transport.call(peer, peerKinds.commit, body, timeoutMs)));
+    await Promise.all(batch.map(remove));
   }
 }
 

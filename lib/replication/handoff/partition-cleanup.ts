@@ -27,7 +27,7 @@ import {
 } from '../../storage/replica/record-pages.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { PeerCallDeps } from '../quorum/deps.ts';
-import { allOwnersOf, pushRecordDurably } from './synced-push.ts';
+import { allOwnersOf, pushRecordDurably } from '../replicator/synced-push.ts';
 
 interface PartitionCleanupDeps extends PeerCallDeps {
   readonly background: AdmissionController;

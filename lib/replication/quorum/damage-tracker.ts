@@ -37,6 +37,11 @@ export class DamageTracker {
     else this.#members.delete(member);
   }
 
+  /** True if this node or `member` may be damaged. */
+  isPossibleAt(member: number): boolean {
+    return this.isPossible || (this.#members.size > 0 && this.#members.has(member));
+  }
+
   /** True if this node or any of `members` may be damaged. */
   isPossibleAmong(members: readonly number[]): boolean {
     if (this.isPossible) return true;

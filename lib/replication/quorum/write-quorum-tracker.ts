@@ -16,51 +16,37 @@ interface Copy {
   readonly owner: number;
 }
 
-/** Progress toward W within one owner set. */
-interface OwnerSetProgress {
-  readonly owners: readonly number[];
-  readonly needed: number;
-  /** The copies that count toward W. No two share a node or an owner. */
-  readonly held: Copy[];
-}
-
 export class WriteQuorumTracker {
   readonly #w: number;
-  readonly #ownerSets: OwnerSetProgress[] = [];
-  /** All acknowledged copies, kept so that they can be counted for owner sets added later. */
+  #ownerSets: readonly (readonly number[])[];
   readonly #copies: Copy[] = [];
   #pendingAttempts = 0;
 
   /** In a set with fewer than `w` owners, all owners must acknowledge. */
   constructor(w: number, sets: readonly (readonly number[])[]) {
     this.#w = w;
-    for (const owners of sets) this.add(owners);
+    this.#ownerSets = sets;
   }
 
   /** Adds an owner set in which the write must also reach its quorum. */
   add(owners: readonly number[]): void {
-    const needed = Math.min(this.#w, owners.length);
-    const progress: OwnerSetProgress = { owners, needed, held: [] };
-    this.#ownerSets.push(progress);
-    for (const copy of this.#copies) countCopy(progress, copy);
+    this.#ownerSets = [...this.#ownerSets, owners];
   }
 
   /** The lowest number of acknowledged copies in any owner set. */
   get acknowledged(): number {
-    return this.#ownerSets.reduce(
-      (min, { held }) => Math.min(min, held.length),
-      Number.POSITIVE_INFINITY,
-    );
+    return Math.min(...this.#ownerSets.map((owners) => this.#countFor(owners)));
   }
 
   /** The highest number of copies that any owner set requires. */
   get needed(): number {
-    return this.#ownerSets.reduce((max, { needed }) => Math.max(max, needed), 0);
+    return Math.min(this.#w, Math.max(...this.#ownerSets.map(({ length }) => length)));
   }
 
   get state(): WriteQuorumState {
-    for (const { held, needed } of this.#ownerSets) {
-      if (held.length < needed) return this.#pendingAttempts > 0 ? 'waiting' : 'short';
+    for (const owners of this.#ownerSets) {
+      if (this.#countFor(owners) < Math.min(this.#w, owners.length))
+        return this.#pendingAttempts > 0 ? 'waiting' : 'short';
     }
     return 'reached';
   }
@@ -72,21 +58,30 @@ export class WriteQuorumTracker {
   /** Records that `member` has stored the write on behalf of `owner`. */
   held(member: number, owner: number): void {
     this.#pendingAttempts -= 1;
-    const copy = { member, owner };
-    this.#copies.push(copy);
-    for (const progress of this.#ownerSets) countCopy(progress, copy);
+    this.#copies.push({ member, owner });
   }
 
   /** Records a failed attempt. */
   failAttempt(): void {
     this.#pendingAttempts -= 1;
   }
+
+  /** True if the owner itself has acknowledged the write. */
+  isHeldBy(owner: number): boolean {
+    return this.#copies.some((copy) => copy.member === owner && copy.owner === owner);
+  }
+
+  /** Counts copies in the order of their arrival, so that no two share a node or an owner. */
+  #countFor(owners: readonly number[]): number {
+    const counted: Copy[] = [];
+    for (const copy of this.#copies)
+      if (owners.includes(copy.owner) && isDistinct(copy, counted)) counted.push(copy);
+    return counted.length;
+  }
 }
 
-function countCopy({ owners, held }: OwnerSetProgress, copy: Copy): void {
-  if (!owners.includes(copy.owner)) return;
-  for (const other of held) {
-    if (other.member === copy.member || other.owner === copy.owner) return;
-  }
-  held.push(copy);
+function isDistinct(copy: Copy, others: readonly Copy[]): boolean {
+  for (const other of others)
+    if (other.member === copy.member || other.owner === copy.owner) return false;
+  return true;
 }

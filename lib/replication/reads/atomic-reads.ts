@@ -15,19 +15,16 @@ import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { andThen, awaitAll, Deferred, isPromise } from '../../base/maybe-promise.ts';
 import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import type { Record } from '../../model/causal/record.ts';
-import {
-  decodeRecord,
-  encodeCausalState,
-  recordBytes,
-} from '../../model/causal/record-codec.ts';
+import { decodeRecord, encodeCausalState, recordBytes } from '../../model/causal/record-codec.ts';
 import { withoutFlushed } from '../../model/causal/visibility.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import { distinctKeys, type RecordKey } from '../../storage/records/record-key.ts';
-import type { AtomicReadResult, KeyValues } from '../operations/coordinator.ts';
 import type { BatchedRequest, BatchTarget } from '../messaging/request-batcher.ts';
 import { RequestBatcher } from '../messaging/request-batcher.ts';
+import type { AtomicReadResult, KeyValues } from '../operations/coordinator.ts';
 import type { DigestReadDeps, DigestReads } from './digest-reads.ts';
 import { visibleBySlowestClock } from './digest-reads.ts';
+import { OwnerQuery } from './owner-query.ts';
 import { compareStatus, stateDigest, writeComparison } from './read-messages.ts';
 
 /** The values of an atomic read are all held in memory, so larger ones are read key by key. */
@@ -58,7 +55,7 @@ export class AtomicReads {
     const first = recordKeys[0] as RecordKey;
     // Write-backs can spread one key of a transaction as soon as two owners hold all of it.
     const needed = Math.max(r, ring.countUp(ring.ownersOf(first.slot)) - 1);
-    const compared = this.#admit(first, () => this.#compare(recordKeys, needed, [], 1));
+    const compared = this.#admit(first, () => this.#compare(recordKeys, needed, 1));
     return andThen(
       compared,
       (values): MaybePromise<AtomicReadResult> =>
@@ -66,28 +63,17 @@ export class AtomicReads {
     );
   }
 
-  /** Returns undefined unless `needed` owners, other than the `silent` ones, agree. */
+  /** Returns undefined unless `needed` owners agree. */
   #compare(
     recordKeys: readonly RecordKey[],
     needed: number,
-    silent: readonly number[],
     attempt: number,
   ): MaybePromise<KeyValues | undefined> {
-    const { ring } = this.#deps;
-    const owners = ring.ownersOf(recordKeys[0]?.slot ?? 0);
-    const members: number[] = [];
-    while (members.length < needed) {
-      const member = ring.nearest(owners, [...silent, ...members]);
-      if (member === undefined) return undefined;
-      members.push(member);
-    }
-    const comparison = new Comparison(this.#deps, recordKeys);
-    return andThen(comparison.start(members, this.#batcher), (outcome) => {
+    const comparison = new Comparison(this.#deps, this.#batcher, recordKeys, needed);
+    return andThen(comparison.start(), (outcome) => {
       if (outcome === 'same') return comparison.values;
-      if (typeof outcome === 'object')
-        return this.#compare(recordKeys, needed, [...silent, outcome.member], attempt);
       if (outcome === 'unknown' || attempt === maxComparisons) return undefined;
-      return this.#compare(recordKeys, needed, silent, attempt + 1);
+      return this.#compare(recordKeys, needed, attempt + 1);
     });
   }
 
@@ -133,39 +119,70 @@ export class AtomicReads {
   }
 }
 
-/** A target is a member that was slow or failed. */
-type ComparisonOutcome = 'same' | 'different' | 'unknown' | BatchTarget;
+type ComparisonOutcome = 'same' | 'different' | 'unknown';
 
 /**
  * One round of comparing versions. It is added to a member's message once for each key, so the
  * calls for one member are consecutive and in key order.
  */
-class Comparison implements BatchedRequest {
+class Comparison extends OwnerQuery implements BatchedRequest {
   readonly values: (VisibleValue | undefined)[] = [];
   readonly #deps: DigestReadDeps;
+  readonly #batcher: RequestBatcher;
   readonly #recordKeys: readonly RecordKey[];
   readonly #outcome = new Deferred<ComparisonOutcome>();
   /** The local versions. A non-owner has none, so that the owners respond with their records. */
   readonly #versions: Buffer[] = [];
   /** On a non-owner, the records in the first response. */
   readonly #records: Buffer[] = [];
-  #requests = 0;
-  #responses = 0;
+  /** The index of the key whose request is written next, and of the key whose response comes next. */
+  #requestAt = 0;
+  #responseAt = 0;
+  #agreeing = 0;
 
-  constructor(deps: DigestReadDeps, recordKeys: readonly RecordKey[]) {
+  constructor(
+    deps: DigestReadDeps,
+    batcher: RequestBatcher,
+    recordKeys: readonly RecordKey[],
+    needed: number,
+  ) {
+    super(deps, { owners: deps.ring.ownersOf(recordKeys[0]?.slot ?? 0), needed });
     this.#deps = deps;
+    this.#batcher = batcher;
     this.#recordKeys = recordKeys;
   }
 
-  start(members: readonly number[], batcher: RequestBatcher): MaybePromise<ComparisonOutcome> {
-    const { self } = this.#deps.ring;
-    if (members.includes(self) && !this.#readLocally()) return 'unknown';
-    for (const member of members) {
-      if (member === self) continue;
+  start(): MaybePromise<ComparisonOutcome> {
+    if (this.#deps.ring.countUp(this.owners) < this.needed) return 'unknown';
+    this.askEnough();
+    return this.#outcome.unwrapped;
+  }
+
+  protected ask(member: number): void {
+    if (member !== this.#deps.ring.self)
       for (let at = 0; at < this.#recordKeys.length; at += 1)
-        batcher.add(member, this, at === 0 ? 0 : sameMessage);
-    }
-    return this.#requests === 0 ? 'same' : this.#outcome;
+        this.#batcher.add(member, this, at === 0 ? 0 : sameMessage);
+    else if (this.#readLocally()) this.#onAgreed(member);
+    else this.#finish('unknown');
+  }
+
+  protected countResponses(): number {
+    return this.#agreeing;
+  }
+
+  protected onNoMemberLeft(): void {
+    this.#finish('unknown');
+  }
+
+  #onAgreed(member: number): void {
+    this.markAnswered(member);
+    this.#agreeing += 1;
+    if (this.hasQuorum()) this.#finish('same');
+  }
+
+  #finish(outcome: ComparisonOutcome): void {
+    this.end();
+    this.#outcome.resolve(outcome);
   }
 
   #readLocally(): boolean {
@@ -183,20 +200,29 @@ class Comparison implements BatchedRequest {
   }
 
   writeTo(body: ByteWriter): void {
-    const at = this.#requests % this.#recordKeys.length;
-    this.#requests += 1;
-    const layout = this.#deps.ring.readLayout.version;
-    const version = this.#versions[at] ?? emptyBytes;
-    writeComparison(body, layout, this.#recordKeys[at] as RecordKey, version);
+    const at = this.#requestAt;
+    this.#requestAt = (at + 1) % this.#recordKeys.length;
+    writeComparison(
+      body,
+      this.layout,
+      this.#recordKeys[at] as RecordKey,
+      this.#versions[at] ?? emptyBytes,
+    );
   }
 
-  onResponse(_target: BatchTarget, code: number, extra: ByteReader): void {
-    const at = this.#responses % this.#recordKeys.length;
-    this.#responses += 1;
+  onResponse({ member }: BatchTarget, code: number, extra: ByteReader): void {
+    const at = this.#responseAt;
+    this.#responseAt = (at + 1) % this.#recordKeys.length;
     if (code === compareStatus.different) {
-      if (!this.#acceptRecord(at, extra.bytes(extra.varint()))) this.#outcome.resolve('different');
-    } else if (code !== compareStatus.same) this.#outcome.resolve('unknown');
-    if (this.#responses === this.#requests) this.#outcome.resolve('same');
+      if (!this.#acceptRecord(at, extra.bytes(extra.varint()))) this.#finish('different');
+    } else if (code !== compareStatus.same) this.#finish('unknown');
+    if (this.#responseAt === 0 && !this.isEnded()) this.#onAgreed(member);
+  }
+
+  /** Called once for each key. A truncated response has left the position among the keys unknown. */
+  onFailure({ member }: BatchTarget): void {
+    if (this.#responseAt === 0) this.failOver(member);
+    else this.#finish('unknown');
   }
 
   /** Returns false if another owner has a different version. */
@@ -209,13 +235,5 @@ class Comparison implements BatchedRequest {
     const record = withoutFlushed(decodeRecord(bytes), flushTimestamp);
     this.values[at] = visibleBySlowestClock(this.#deps, record);
     return true;
-  }
-
-  onSlow(target: BatchTarget): void {
-    this.#outcome.resolve(target);
-  }
-
-  onFailure(target: BatchTarget): void {
-    this.#outcome.resolve(target);
   }
 }

@@ -4,8 +4,8 @@
  * version, usually because a write is in flight, responds with its record. All requests to a member
  * in one tick share a message.
  *
- * `QuorumRead` handles the remaining cases: uncached records, large records that differ, and slow
- * or failed members.
+ * `QuorumRead` handles the remaining cases: uncached records, large records that differ, and too
+ * few responsive owners.
  */
 
 import type { ByteReader } from '../../base/byte-reader.ts';
@@ -20,13 +20,15 @@ import type { VisibleValue } from '../../model/strings/update.ts';
 import { visibleOnceResolved } from '../../storage/records/provisional-metadata.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
-import type { ExpiryBarrier } from '../quorum/expiry-barrier.ts';
 import {
   type BatchedRequest,
   type BatchTarget,
   RequestBatcher,
 } from '../messaging/request-batcher.ts';
 import type { TimeoutListener } from '../messaging/timeout-queue.ts';
+import type { ExpiryBarrier } from '../quorum/expiry-barrier.ts';
+import type { QueryTargets } from './owner-query.ts';
+import { OwnerQuery } from './owner-query.ts';
 import { QuorumRead, type QuorumReadDeps } from './quorum-read.ts';
 import { compareStatus, stateDigest, writeComparison } from './read-messages.ts';
 import { spareOwners, writeBack } from './write-back.ts';
@@ -137,28 +139,26 @@ export class DigestReads {
     const isOwner = owners.includes(ring.self);
     const isReadable = isOwner && this.#deps.unreplicated.proposalFor(recordKey) === undefined;
     const row = isReadable ? replica.peek(recordKey) : undefined;
-    const queried = isOwner ? [ring.self] : [];
-    if (source !== undefined && source !== ring.self) queried.push(source);
-    const query = { recordKey, r: Math.max(minR, queried.length), mapper, source, strict };
-    const { r } = query;
-    if (isOwner && row === undefined) return readQuorum(this.#deps, query);
-    while (queried.length < r) {
-      const member = ring.nearest(owners, queried);
-      if (member === undefined) return readQuorum(this.#deps, query);
-      queried.push(member);
-    }
+    const isRemoteSource = source !== undefined && source !== ring.self;
+    const r = isOwner && isRemoteSource ? Math.max(minR, 2) : minR;
+    const query = {
+      recordKey,
+      owners,
+      needed: r,
+      mapper,
+      source: isRemoteSource ? source : undefined,
+      strict,
+    };
+    if ((isOwner && row === undefined) || ring.countUp(owners) < r)
+      return readQuorum(this.#deps, query);
     if (r === 1 && row !== undefined) return mapper.finalize(mapper.fromRow(recordKey, row));
-    const read = new DigestRead(this.#deps, query, row, this.#readRepair);
-    for (const member of queried) if (member !== ring.self) this.#batcher.add(member, read);
-    return read.outcome;
+    return new DigestRead(this.#deps, query, row, this.#batcher, this.#readRepair).start();
   }
 }
 
-interface ReadQuery<T> {
+interface ReadQuery<T> extends QueryTargets {
   readonly recordKey: RecordKey;
-  readonly r: number;
   readonly mapper: ResultMapper<T>;
-  readonly source: number | undefined;
   readonly strict: boolean | undefined;
 }
 
@@ -169,13 +169,12 @@ interface RemoteRecord {
 }
 
 /** The state of one digest read in flight. */
-class DigestRead<T> implements BatchedRequest {
+class DigestRead<T> extends OwnerQuery implements BatchedRequest {
   readonly outcome = new Deferred<T>();
   readonly #deps: QuorumReadDeps;
   readonly #query: ReadQuery<T>;
+  readonly #batcher: RequestBatcher;
   readonly #readRepair: DelayedReadRepair;
-  /** The version of the read layout. */
-  readonly #layout: number;
   readonly #isOwner: boolean;
   /** The result to return if all other owners have the same version. */
   readonly #localResult: T;
@@ -185,53 +184,91 @@ class DigestRead<T> implements BatchedRequest {
   #others: RemoteRecord[] | undefined;
   /** Owners that hold the same version as this node. */
   readonly #same: number[] = [];
-  #missing: number;
-  #hasFallenBack = false;
+  #responses = 0;
+  /** When the first request was made, once a member has responded, failed or been slow. */
+  #startedAtMs: number | undefined;
 
   /** `row` is the borrowed local row, or undefined if this node is not an owner. */
   constructor(
     deps: QuorumReadDeps,
     query: ReadQuery<T>,
     row: Buffer | undefined,
+    batcher: RequestBatcher,
     readRepair: DelayedReadRepair,
   ) {
-    const { replica, ring, mac } = deps;
-    const { recordKey, r, mapper } = query;
+    super(deps, query);
+    const { replica, mac } = deps;
+    const { recordKey, mapper } = query;
     this.#deps = deps;
     this.#query = query;
+    this.#batcher = batcher;
     this.#readRepair = readRepair;
-    this.#layout = ring.readLayout.version;
     this.#isOwner = row !== undefined;
     this.#localResult = mapper.fromRow(recordKey, row);
     this.#version = row ? stateDigest(replica.decodeRow(recordKey, row).state, mac) : emptyBytes;
-    this.#missing = row ? r - 1 : r;
+  }
+
+  start(): Deferred<T> {
+    this.askEnough();
+    return this.outcome;
+  }
+
+  protected ask(member: number): void {
+    if (member !== this.#deps.ring.self) this.#batcher.add(member, this);
+    else if (this.markAnswered(member)) this.#responses += 1;
+  }
+
+  protected countResponses(): number {
+    return this.#responses;
+  }
+
+  protected override hasOtherSources(): boolean {
+    return this.#deps.ring.fallbacksOf(this.#query.recordKey.slot).length > 0;
+  }
+
+  protected onNoMemberLeft(): void {
+    this.#fallBack();
   }
 
   writeTo(body: ByteWriter): void {
-    writeComparison(body, this.#layout, this.#query.recordKey, this.#version);
+    writeComparison(body, this.layout, this.#query.recordKey, this.#version);
   }
 
   onResponse(target: BatchTarget, code: number, extra: ByteReader): void {
-    if (code === compareStatus.different) {
+    const { member } = target;
+    // The record must be consumed in any case, because other responses follow it.
+    const bytes = code === compareStatus.different ? extra.bytes(extra.varint()) : undefined;
+    if (this.isEnded()) return;
+    this.#startedAtMs ??= target.atMs;
+    if (bytes !== undefined) {
       this.#others ??= [];
-      this.#others.push({ member: target.member, bytes: extra.bytes(extra.varint()) });
-    } else if (code === compareStatus.same) this.#same.push(target.member);
+      this.#others.push({ member, bytes });
+    } else if (code === compareStatus.same) this.#same.push(member);
     else {
-      this.#fallBack(target);
+      this.#fallBack();
       return;
     }
-    this.#missing -= 1;
-    if (this.#missing > 0) return;
-    if (this.#others === undefined) this.#complete(this.#localResult);
-    else this.#mergeResponses(this.#others, target);
+    this.markAnswered(member);
+    this.#responses += 1;
+    this.#completeIfReached(target);
   }
 
-  onSlow(target: BatchTarget): void {
-    this.#fallBack(target);
+  override onSlow(target: BatchTarget): void {
+    this.#startedAtMs ??= target.atMs;
+    super.onSlow(target);
   }
 
   onFailure(target: BatchTarget): void {
-    this.#fallBack(target);
+    this.#startedAtMs ??= target.atMs;
+    this.failOver(target.member);
+    this.#completeIfReached(target);
+  }
+
+  #completeIfReached(target: BatchTarget): void {
+    if (this.isEnded() || !this.hasQuorum()) return;
+    this.end();
+    if (this.#others === undefined) this.#complete(this.#localResult);
+    else this.#mergeResponses(this.#others, target);
   }
 
   /**
@@ -240,10 +277,10 @@ class DigestRead<T> implements BatchedRequest {
    */
   #mergeResponses(others: readonly RemoteRecord[], target: BatchTarget): void {
     const { replica, ring } = this.#deps;
-    const { recordKey, r, mapper } = this.#query;
+    const { recordKey, mapper } = this.#query;
     const row = this.#isOwner ? replica.peek(recordKey) : emptyBytes;
     if (row === undefined) {
-      this.#fallBack(target);
+      this.#fallBack();
       return;
     }
     const flushTimestamp = replica.flushed.of(recordKey.db);
@@ -264,10 +301,10 @@ class DigestRead<T> implements BatchedRequest {
       const spares = spareOwners(this.#deps, recordKey, this.#query, queried);
       writeBack(this.#deps, recordKey, merged, lagging, { sinceMs: target.atMs, spares }).listen(
         settle,
-        () => this.#fallBack(target),
+        () => this.#fallBack(),
       );
     }
-    if (this.#isOwner || others.length > 1) this.#readRepair.add(recordKey, r);
+    if (this.#isOwner || others.length > 1) this.#readRepair.add(recordKey, this.needed);
   }
 
   #complete(result: T): void {
@@ -277,19 +314,18 @@ class DigestRead<T> implements BatchedRequest {
   }
 
   /** Falls back to a full quorum read with the remaining time. */
-  #fallBack({ atMs }: BatchTarget): void {
-    if (this.#hasFallenBack || !this.outcome.pending) return;
-    this.#hasFallenBack = true;
-    this.outcome.resolveWith(() => readQuorum(this.#deps, this.#query, atMs));
+  #fallBack(): void {
+    this.end();
+    this.outcome.resolveWith(() => readQuorum(this.#deps, this.#query, this.#startedAtMs));
   }
 }
 
 function readQuorum<T>(
   deps: QuorumReadDeps,
-  { recordKey, r, mapper, source, strict }: ReadQuery<T>,
+  { recordKey, needed, mapper, source, strict }: ReadQuery<T>,
   startedAtMs?: number,
 ): Deferred<T> {
-  return new QuorumRead(deps, recordKey, r, { startedAtMs, source, strict })
+  return new QuorumRead(deps, recordKey, needed, { startedAtMs, source, strict })
     .start()
     .then((record) => mapper.finalize(mapper.fromMerged(record, true)));
 }

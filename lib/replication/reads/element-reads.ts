@@ -25,8 +25,8 @@ import type { Store } from '../../storage/engine/store.ts';
 import { parseRecordKey, type RecordKey } from '../../storage/records/record-key.ts';
 import { encodedRecordInRow } from '../../storage/records/stored-record.ts';
 import { largeCollectionSize } from '../../storage/replica/collections/collection-discovery.ts';
-import type { DamageTracker } from '../quorum/damage-tracker.ts';
 import { timeoutForSize } from '../messaging/deadlines.ts';
+import type { DamageTracker } from '../quorum/damage-tracker.ts';
 import type { SlotHashes } from '../quorum/deps.ts';
 import { tooFewReplicasError } from '../quorum/quorum-errors.ts';
 import { findDifferingElements } from './differing-elements.ts';
@@ -36,6 +36,7 @@ import {
   encodeElementsRequest,
   firstElementCursor,
 } from './element-messages.ts';
+import { OwnerQuery, type QueryTargets } from './owner-query.ts';
 import { QuorumRead, type QuorumReadDeps, repairQuorumSize } from './quorum-read.ts';
 
 interface ElementReadDeps extends QuorumReadDeps {
@@ -84,7 +85,7 @@ export class ElementReads {
     source: number = this.#deps.ring.self,
     minR: number = r,
   ): MaybePromise<boolean> {
-    const { ring, hedge, replica, damage } = this.#deps;
+    const { ring, replica, damage } = this.#deps;
     if (ring.isDown(source)) return this.confirm(meta, r, ring.self, minR);
     const owners = ring.ownersOf(meta.slot);
     // A replica with corrupt rows does not count toward R if the other owners can form a quorum.
@@ -96,49 +97,20 @@ export class ElementReads {
     const mayBeDamaged = damage.isPossible && owners.length > 1;
     const needed = Math.max(wanted - own, source === ring.self && !mayBeDamaged ? 0 : 1);
     if (needed <= 0) return true;
-    const done = new Deferred<boolean>();
-    let isSame = true;
-    const queried = [ring.self];
-    let responses = 0;
-    let outstanding = 0;
-    let isSourcePending = source !== ring.self;
-    const queryNext = (): void => {
-      const member = queried.includes(source)
-        ? (ring.nearest(ready, queried) ?? ring.nearest(ring.ownersOf(meta.slot), queried))
-        : source;
-      if (member === undefined) {
-        if (outstanding === 0)
-          done.reject(tooFewReplicasError(Math.max(r, needed + own), responses + own));
-        return;
-      }
-      queried.push(member);
-      outstanding += 1;
-      const hedgeTimer = hedge.add({ onTimeout: () => done.pending && queryNext() });
-      const close = (succeeded: boolean): void => {
-        hedgeTimer.cancel();
-        outstanding -= 1;
-        if (member === source) isSourcePending = false;
-        if (responses >= needed && !isSourcePending)
-          done.resolve(isSame && !this.#staleMeta.has(meta.id));
-        // The last response may still leave the quorum short, if another owner failed earlier.
-        else if (!succeeded || outstanding === 0) queryNext();
-      };
-      runWithCallbacks(
-        () => this.#syncFrom(member, meta),
-        (hadChanges) => {
-          responses += 1;
-          isSame &&= !hadChanges;
-          close(true);
-        },
-        (error) => {
-          // This node cannot store the elements, so another owner has to coordinate.
-          if (error instanceof StoreError) done.reject(new NotCoordinator());
-          else close(false);
-        },
-      );
+    const isPeer = (owner: number): boolean => owner !== ring.self;
+    const targets = {
+      owners: ready.filter(isPeer),
+      spares: owners.filter(isPeer),
+      needed,
+      source: isPeer(source) ? source : undefined,
     };
-    for (let count = 0; count < needed; count += 1) queryNext();
-    return done;
+    const sync = new ElementSync(
+      this.#deps,
+      targets,
+      (member) => this.#syncFrom(member, meta),
+      (responses) => tooFewReplicasError(Math.max(r, needed + own), responses + own),
+    );
+    return sync.start().then((isSame) => isSame && !this.#staleMeta.has(meta.id));
   }
 
   /**
@@ -359,6 +331,71 @@ export class ElementReads {
   #holds(recordKey: RecordKey, record: Buffer): boolean {
     const row = this.#deps.replica.peek(recordKey);
     return row !== undefined && row.length > 0 && encodedRecordInRow(row).equals(record);
+  }
+}
+
+/** Fetches the changes to a collection from enough peers. */
+class ElementSync extends OwnerQuery {
+  readonly #deps: ElementReadDeps;
+  /** Returns false if the member had no changes. */
+  readonly #syncFrom: (member: number) => MaybePromise<boolean>;
+  readonly #shortageError: (responses: number) => Error;
+  readonly #outcome = new Deferred<boolean>();
+  #responses = 0;
+  #isSame = true;
+
+  constructor(
+    deps: ElementReadDeps,
+    targets: QueryTargets,
+    syncFrom: (member: number) => MaybePromise<boolean>,
+    shortageError: (responses: number) => Error,
+  ) {
+    super(deps, targets);
+    this.#deps = deps;
+    this.#syncFrom = syncFrom;
+    this.#shortageError = shortageError;
+  }
+
+  /** Resolves with true if no peer had changes. */
+  start(): Deferred<boolean> {
+    this.askEnough();
+    this.startHedging(this.#deps.system.clock.monotonicMs());
+    return this.#outcome;
+  }
+
+  protected ask(member: number): void {
+    runWithCallbacks(
+      () => this.#syncFrom(member),
+      (hadChanges) => {
+        this.#responses += 1;
+        this.#isSame &&= !hadChanges;
+        this.#advance(member);
+      },
+      // If this node cannot store the elements, another owner has to coordinate.
+      (error) =>
+        error instanceof StoreError ? this.#fail(new NotCoordinator()) : this.#advance(member),
+    );
+  }
+
+  protected countResponses(): number {
+    return this.#responses;
+  }
+
+  protected onNoMemberLeft(): void {
+    if (!this.isWaiting()) this.#fail(this.#shortageError(this.#responses));
+  }
+
+  #advance(member: number): void {
+    this.markAnswered(member);
+    this.askEnough();
+    if (!this.hasQuorum()) return;
+    this.end();
+    this.#outcome.resolve(this.#isSame);
+  }
+
+  #fail(error: Error): void {
+    this.end();
+    this.#outcome.reject(error);
   }
 }
 

@@ -14,20 +14,24 @@ import type { Hash64 } from '../../base/keyed-hash.ts';
 import { hash64Equals } from '../../base/keyed-hash.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { andThen, runWithCallbacks } from '../../base/maybe-promise.ts';
+import type { FailedPeerDrain } from '../../cluster/leadership/peer-drain.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import { leafIndexOf, leavesPerSlot } from '../antientropy/leaves.ts';
-import type { DamageTracker } from '../quorum/damage-tracker.ts';
-import type { SlotHashes } from '../quorum/deps.ts';
 import type {
   BatchedRequest,
   BatchTarget,
+  RequestBatcher,
   RequestBatcherDeps,
 } from '../messaging/request-batcher.ts';
+import type { DamageTracker } from '../quorum/damage-tracker.ts';
+import type { SlotHashes } from '../quorum/deps.ts';
+import { OwnerQuery, type QueryTargets } from './owner-query.ts';
 
 export interface LeafCheckDeps extends RequestBatcherDeps {
   readonly damage: DamageTracker;
+  readonly lastMessages: Pick<FailedPeerDrain, 'hasRecentDisconnect' | 'allDrained'>;
   readonly store: Pick<Store, 'readable'>;
   readonly trees: SlotHashes;
 }
@@ -39,37 +43,77 @@ export interface LeafCheckListener {
   onLeafChecked(recordKey: RecordKey, isCurrent: boolean): void;
 }
 
-/** The comparison of one leaf with one or more members. */
-export class LeafCheck implements BatchedRequest, Hash64 {
+/** The comparison of one leaf with other owners. This node is one of the members that it needs. */
+export class LeafCheck extends OwnerQuery implements BatchedRequest, Hash64 {
   low = 0;
   high = 0;
   readonly #deps: LeafCheckDeps;
+  readonly #batcher: RequestBatcher;
   readonly #recordKey: RecordKey;
   readonly #listener: LeafCheckListener;
-  #awaited: number;
+  #agreeing = 0;
+  #hasStarted = false;
 
-  constructor(deps: LeafCheckDeps, key: RecordKey, members: number, listener: LeafCheckListener) {
+  constructor(
+    deps: LeafCheckDeps,
+    batcher: RequestBatcher,
+    key: RecordKey,
+    targets: QueryTargets,
+    listener: LeafCheckListener,
+  ) {
+    super(deps, targets);
     this.#deps = deps;
+    this.#batcher = batcher;
     this.#recordKey = key;
-    this.#awaited = members;
     this.#listener = listener;
-    deps.trees.readLeaf(key.db, leafIndexOf(key.slot, key.hash32), this);
+  }
+
+  /** The listener may be called at once. */
+  start(): void {
+    const { db, slot, hash32 } = this.#recordKey;
+    this.#deps.trees.readLeaf(db, leafIndexOf(slot, hash32), this);
+    this.askEnough();
+    this.#hasStarted = true;
+    if (this.hasQuorum()) this.#finish(true);
+  }
+
+  protected ask(member: number): void {
+    if (member !== this.#deps.ring.self) this.#batcher.add(member, this);
+    else if (this.markAnswered(member)) this.#agreeing += 1;
+  }
+
+  /** After a member has failed, only a full read waits for its last writes (read-before-write.ts). */
+  protected override mayAsk(member: number): boolean {
+    const { damage, lastMessages } = this.#deps;
+    return !damage.isPossibleAt(member) && !(this.#hasStarted && lastMessages.hasRecentDisconnect);
+  }
+
+  protected countResponses(): number {
+    return this.#agreeing;
+  }
+
+  protected override hasOtherSources(): boolean {
+    return this.#deps.ring.fallbacksOf(this.#recordKey.slot).length > 0;
+  }
+
+  protected onNoMemberLeft(): void {
+    this.#finish(false);
   }
 
   writeTo(body: ByteWriter): void {
     const { db, slot, hash32 } = this.#recordKey;
-    body.varint(this.#deps.ring.readLayout.version).byte(db).varint(leafIndexOf(slot, hash32));
+    body.varint(this.layout).byte(db).varint(leafIndexOf(slot, hash32));
     body.int32(this.low).int32(this.high);
   }
 
-  onResponse(_target: BatchTarget, status: number, extra: ByteReader): void {
+  onResponse({ member }: BatchTarget, status: number, extra: ByteReader): void {
     if (status === leafStatus.different)
-      this.#compareAgain({ low: extra.int32(), high: extra.int32() });
-    else this.#count(status === leafStatus.same);
+      this.#compareAgain(member, { low: extra.int32(), high: extra.int32() });
+    else this.#count(member, status === leafStatus.same);
   }
 
   /** The peer may only have been faster than this node to commit the same write. */
-  #compareAgain(theirs: Hash64): void {
+  #compareAgain(member: number, theirs: Hash64): void {
     const { store, trees } = this.#deps;
     const { db, slot, hash32 } = this.#recordKey;
     const matches = (): boolean => {
@@ -78,27 +122,26 @@ export class LeafCheck implements BatchedRequest, Hash64 {
     };
     runWithCallbacks(
       () => matches() || andThen(store.readable(), matches),
-      (isSame) => this.#count(isSame),
+      (isSame) => this.#count(member, isSame),
       () => this.#finish(false),
     );
   }
 
-  #count(isSame: boolean): void {
-    if (isSame && this.#awaited > 1) this.#awaited -= 1;
-    else this.#finish(isSame);
+  #count(member: number, isSame: boolean): void {
+    this.markAnswered(member);
+    if (isSame) this.#agreeing += 1;
+    if (!isSame || this.hasQuorum()) this.#finish(isSame);
   }
 
-  onSlow(): void {
-    this.#finish(false);
-  }
-
-  onFailure(): void {
-    this.#finish(false);
+  /** The source may have writes that no other owner has, so only a full read can replace it. */
+  onFailure({ member }: BatchTarget): void {
+    if (member === this.source) this.#finish(false);
+    else this.failOver(member);
   }
 
   #finish(isSame: boolean): void {
-    if (this.#awaited === 0) return;
-    this.#awaited = 0;
+    if (this.isEnded()) return;
+    this.end();
     this.#listener.onLeafChecked(this.#recordKey, isSame && this.#deps.trees.complete);
   }
 }

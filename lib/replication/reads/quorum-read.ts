@@ -1,8 +1,8 @@
 /**
  * Reads a record from R nodes (Dynamo 4.5). The full record comes from this node if it is an owner,
- * and otherwise from the nearest owner; the rest only compare versions. Another member is queried
- * after a short delay if one is slow, and immediately if one fails. Too few responses result in
- * `-CLUSTERDOWN`, never in "not found" (rule: corruption is not absence).
+ * and otherwise from the nearest owner; the rest only compare versions. Fallbacks are asked when no
+ * owner is left. Too few responses result in `-CLUSTERDOWN`, never in
+ * "not found" (rule: corruption is not absence).
  *
  * A read that fails while the read layout changes is retried with the new layout.
  *
@@ -26,21 +26,22 @@ import type { Record } from '../../model/causal/record.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { HintStore } from '../../storage/replica/hint-store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
-import { isPeerCorruptionError } from '../quorum/damage-tracker.ts';
 import { timeoutForSize } from '../messaging/deadlines.ts';
-import type { OperationSettings, PeerCallDeps } from '../quorum/deps.ts';
 import { headerForRead, headerForWrite } from '../messaging/message-header.ts';
+import { encodeReplicate } from '../messaging/replicate-messages.ts';
+import type { TimeoutEntry, TimeoutQueue } from '../messaging/timeout-queue.ts';
 import type { OperationCounts } from '../operations/operation-counts.ts';
-import { tooFewReplicasError } from '../quorum/quorum-errors.ts';
 import { isStrict } from '../operations/quorum-policy.ts';
+import { isPeerCorruptionError } from '../quorum/damage-tracker.ts';
+import type { OperationSettings, PeerCallDeps } from '../quorum/deps.ts';
+import { tooFewReplicasError } from '../quorum/quorum-errors.ts';
 import {
   overlappingR,
   ReadQuorumTracker,
   type ReplicaResponse,
 } from '../quorum/read-quorum-tracker.ts';
-import { encodeReplicate } from '../messaging/replicate-messages.ts';
-import type { TimeoutEntry, TimeoutListener, TimeoutQueue } from '../messaging/timeout-queue.ts';
 import type { UnreplicatedTransactions } from '../quorum/unreplicated-transactions.ts';
+import { OwnerQuery } from './owner-query.ts';
 import {
   decodeReadResponse,
   encodeReadRequest,
@@ -74,21 +75,13 @@ export interface QuorumReadOptions {
   readonly strict?: boolean | undefined;
 }
 
-export class QuorumRead implements TimeoutListener {
+export class QuorumRead extends OwnerQuery {
   /** Resolves with the merged record, or rejects with `-CLUSTERDOWN`. */
   readonly outcome = new Deferred<Record>();
   readonly #deps: QuorumReadDeps;
   readonly #recordKey: RecordKey;
   readonly #tracker: ReadQuorumTracker;
-  readonly #owners: readonly number[];
-  /** Members to query once all owners have been tried. */
-  readonly #fallbacks: readonly number[];
-  /** The version of the read layout. */
-  readonly #version: number;
-  readonly #source: number | undefined;
-  readonly #queried: number[] = [];
-  /** Members with an outstanding request. */
-  readonly #outstanding: number[] = [];
+  readonly #isStrict: boolean;
   readonly #startedAtMs: number;
   /** Members whose full record was requested because their version differs. */
   readonly #fetched: number[] = [];
@@ -97,9 +90,6 @@ export class QuorumRead implements TimeoutListener {
   /** Owners whose copy of the record is corrupt. */
   readonly #corrupt: number[] = [];
   #hasRepairedCorrupt = false;
-  /** True once the quorum is reached. Only write-back and read repair remain. */
-  #isReached = false;
-  #hedgeWait: TimeoutEntry | undefined;
   #deadlineWait: TimeoutEntry | undefined;
 
   constructor(
@@ -109,53 +99,55 @@ export class QuorumRead implements TimeoutListener {
     options: QuorumReadOptions = {},
   ) {
     const { ring } = deps;
+    const strict = isStrict(deps, options, recordKey.db);
+    super(deps, {
+      owners: ring.ownersOf(recordKey.slot),
+      spares: strict ? undefined : ring.fallbacksOf(recordKey.slot),
+      needed: r,
+      source: options.source,
+    });
     this.#deps = deps;
     this.#recordKey = recordKey;
     this.#tracker = new ReadQuorumTracker(r, (record) => recordDigest(record, deps.mac));
     this.#startedAtMs = options.startedAtMs ?? deps.system.clock.monotonicMs();
-    const { source } = options;
-    this.#source = source !== undefined && ring.isDown(source) ? undefined : source;
-    this.#owners = ring.ownersOf(recordKey.slot);
-    this.#version = ring.readLayout.version;
-    this.#fallbacks = isStrict(deps, options, recordKey.db)
-      ? noMembers
-      : ring.fallbacksOf(recordKey.slot);
+    this.#isStrict = strict;
   }
 
   start(): Deferred<Record> {
-    const { ring, hedge, deadline } = this.#deps;
-    const { needed } = this.#tracker;
-    const ownersUp = ring.countUp(this.#owners);
-    const reachable = ownersUp < needed ? ownersUp + ring.countUp(this.#fallbacks) : ownersUp;
-    if (reachable < needed) {
+    const { ring, deadline } = this.#deps;
+    const ownersUp = ring.countUp(this.owners);
+    const reachable = ownersUp < this.needed ? ownersUp + ring.countUp(this.spares) : ownersUp;
+    if (reachable < this.needed) {
       this.#fail(reachable);
       return this.outcome;
     }
-    if (this.#owners.includes(ring.self)) this.#queryNext();
-    else this.#queryMore();
-    if (this.#lacksSource()) this.#queryNext();
-    if (this.outcome.pending) {
-      this.#hedgeWait = hedge.add(this, this.#startedAtMs);
-      this.#deadlineWait = deadline.add(this, this.#startedAtMs);
-    }
+    if (this.owners.includes(ring.self)) this.askNext();
+    else this.askEnough();
+    this.startHedging(this.#startedAtMs);
+    if (this.outcome.pending)
+      this.#deadlineWait = deadline.add({ onTimeout: () => this.#expire() }, this.#startedAtMs);
     return this.outcome;
   }
 
-  onTimeout(wait: TimeoutEntry): void {
-    if (wait === this.#deadlineWait) this.#expire();
-    else this.#hedge();
+  protected ask(member: number): void {
+    const { version } = this.#tracker;
+    if (member === this.#deps.ring.self) this.#readLocal(member);
+    else if (version !== undefined) this.#query(member, 'compare', version);
+    else this.#query(member, this.countOutstanding() === 1 ? 'record' : 'version', emptyBytes);
   }
 
-  /** Cancels the timers so that they do not keep this read in memory. */
-  #cancelTimers(): void {
-    this.#hedgeWait?.cancel();
+  protected countResponses(): number {
+    return this.#tracker.responseCount;
+  }
+
+  protected onNoMemberLeft(): void {
+    if (!this.isWaiting() && !this.#repairCorrupt()) this.#fail(this.#tracker.recordCount);
+  }
+
+  /** Also cancels the deadline, so that it does not keep this read in memory. */
+  protected override end(): void {
+    super.end();
     this.#deadlineWait?.cancel();
-  }
-
-  #markResponded(member: number): void {
-    const at = this.#outstanding.indexOf(member);
-    const last = this.#outstanding.pop();
-    if (last !== undefined && at < this.#outstanding.length) this.#outstanding[at] = last;
   }
 
   /**
@@ -163,16 +155,15 @@ export class QuorumRead implements TimeoutListener {
    * versions.
    */
   #readLocal(self: number): void {
-    this.#outstanding.push(self);
     const done = (response: ReplicaResponse | undefined): void => {
-      this.#markResponded(self);
+      this.markAnswered(self);
       if (response !== undefined) this.#tracker.add(response);
       this.#advance();
     };
     const failed = (error: unknown): void => {
       if (!(error instanceof StoreError)) throw error;
       if (error.code === 'corrupt') this.#corrupt.push(self);
-      this.#markResponded(self);
+      this.markAnswered(self);
       this.#advance();
     };
     runWithCallbacks(() => this.#localResponse(self), done, failed);
@@ -181,62 +172,25 @@ export class QuorumRead implements TimeoutListener {
   /** Returns undefined if this node is not an owner and has no hint. */
   #localResponse(member: number): MaybePromise<ReplicaResponse | undefined> {
     const { replica, hints, ring, mac } = this.#deps;
-    const isOrdered = this.#fallbacks === noMembers && this.#tracker.needed > 1;
+    const isOrdered = this.#isStrict && this.#tracker.needed > 1;
     const proposal = isOrdered && this.#deps.unreplicated.proposalFor(this.#recordKey);
     if (proposal) return proposal.then(() => this.#localResponse(member));
-    if (this.#owners.includes(member)) {
+    if (this.owners.includes(member)) {
       return replica.inspect(this.#recordKey, (held) => {
         const version = stateDigest(held.state, mac);
         return { member, version, record: held.copy() };
       });
     }
-    const targets = this.#owners.map((owner) => ring.idBytesOf(owner));
+    const targets = this.owners.map((owner) => ring.idBytesOf(owner));
     return andThen(hints.read(targets, this.#recordKey), (record) =>
       record === undefined ? undefined : { member, version: recordDigest(record, mac), record },
     );
   }
 
-  /** Queries more members until the responses and outstanding requests add up to R. */
-  #queryMore(): void {
-    while (
-      this.outcome.pending &&
-      this.#tracker.responseCount + this.#outstanding.length < this.#tracker.needed
-    ) {
-      if (!this.#queryNext()) return;
-    }
-  }
-
-  #lacksSource(): boolean {
-    return this.#source !== undefined && !this.#queried.includes(this.#source);
-  }
-
-  /**
-   * Queries one more member: this node first, then `source`, then the nearest. Returns false if
-   * none is left.
-   */
-  #queryNext(): boolean {
-    const { ring } = this.#deps;
-    const member =
-      (this.#queried.length > 0 && this.#lacksSource() ? this.#source : undefined) ??
-      ring.nearest(this.#owners, this.#queried) ??
-      ring.nearest(this.#fallbacks, this.#queried);
-    if (member === undefined) return false;
-    this.#queried.push(member);
-    if (member === ring.self) {
-      this.#readLocal(member);
-      return true;
-    }
-    const { version } = this.#tracker;
-    if (version !== undefined) this.#query(member, 'compare', version);
-    else this.#query(member, this.#outstanding.length === 0 ? 'record' : 'version', emptyBytes);
-    return true;
-  }
-
   #query(member: number, mode: ReadMode, version: Buffer): void {
     const { ring, transport } = this.#deps;
-    const header = { ...headerForRead(this.#deps, this.#recordKey), layout: this.#version };
+    const header = { ...headerForRead(this.#deps, this.#recordKey), layout: this.layout };
     const timeoutMs = timeoutForSize(this.#deps, this.#recordBytes);
-    this.#outstanding.push(member);
     transport
       .call(ring.idOf(member), peerKinds.read, encodeReadRequest(header, mode, version), timeoutMs)
       .listen(
@@ -249,9 +203,9 @@ export class QuorumRead implements TimeoutListener {
           this.#advance();
         },
         (error) => {
-          if (isPeerCorruptionError(error) && this.#owners.includes(member))
+          if (isPeerCorruptionError(error) && this.owners.includes(member))
             this.#corrupt.push(member);
-          this.#markResponded(member);
+          this.markAnswered(member);
           this.#tracker.drop(member);
           this.#advance();
         },
@@ -259,7 +213,7 @@ export class QuorumRead implements TimeoutListener {
   }
 
   #addResponse(member: number, response: ReadResponse): void {
-    this.#markResponded(member);
+    this.markAnswered(member);
     if (response.kind === 'record') this.#tracker.record(member, response.record);
     else if (response.kind === 'version') this.#tracker.addVersion(member, response.version);
     else if (response.kind === 'large') {
@@ -269,14 +223,13 @@ export class QuorumRead implements TimeoutListener {
   }
 
   #advance(): void {
-    if (!this.outcome.pending || this.#isReached) return;
-    if (this.#source !== undefined && this.#outstanding.includes(this.#source)) return;
+    this.askEnough();
+    if (this.isEnded() || !this.hasQuorum()) return;
     const state = this.#tracker.state();
     if (state.kind === 'reached') {
       const { background, system } = this.#deps;
       background.observe(system.clock.monotonicMs() - this.#startedAtMs);
-      this.#cancelTimers();
-      this.#isReached = true;
+      this.end();
       const { record } = state;
       const lagging = state.stale.length === 0 ? noMembers : this.#tracker.laggingMembers(record);
       const stale = state.stale.filter((member) => !lagging.includes(member));
@@ -284,11 +237,11 @@ export class QuorumRead implements TimeoutListener {
       else {
         const settle = (): void => this.outcome.resolve(record);
         const sinceMs = this.#startedAtMs;
-        const responded = this.#owners.filter((owner) => this.#tracker.has(owner));
+        const responded = this.owners.filter((owner) => this.#tracker.has(owner));
         const spares = spareOwners(
           this.#deps,
           this.#recordKey,
-          { strict: this.#fallbacks === noMembers },
+          { strict: this.#isStrict },
           responded,
         );
         writeBack(this.#deps, this.#recordKey, record, lagging, { sinceMs, spares }).listen(
@@ -300,20 +253,17 @@ export class QuorumRead implements TimeoutListener {
       for (const member of [...stale, ...damaged]) this.#repair(member, record, noop);
       return;
     }
-    if (state.kind === 'fetch') {
-      this.#fetch(state.members);
-      return;
-    }
-    this.#queryMore();
-    if (this.#outstanding.length > 0 || !this.outcome.pending) return;
-    if (!this.#repairCorrupt()) this.#fail(this.#tracker.recordCount);
+    if (state.kind === 'fetch') this.#fetch(state.members);
   }
 
   /** Requests the full records of `members`. Returns false if all were already requested. */
   #fetch(members: readonly number[]): boolean {
     const others = members.filter((member) => !this.#fetched.includes(member));
     this.#fetched.push(...others);
-    for (const member of others) this.#query(member, 'whole', emptyBytes);
+    for (const member of others) {
+      this.markOutstanding(member);
+      this.#query(member, 'whole', emptyBytes);
+    }
     return others.length > 0;
   }
 
@@ -324,7 +274,7 @@ export class QuorumRead implements TimeoutListener {
   #repairCorrupt(): boolean {
     if (this.#corrupt.length === 0 || this.#hasRepairedCorrupt) return false;
     const tracker = this.#tracker;
-    const allOwnersResponded = this.#owners.every(
+    const allOwnersResponded = this.owners.every(
       (owner) => this.#corrupt.includes(owner) || tracker.has(owner),
     );
     if (allOwnersResponded && tracker.versionOnlyMembers.length > 0)
@@ -335,10 +285,9 @@ export class QuorumRead implements TimeoutListener {
     if (!this.#hasRepairQuorum() && !(allOwnersResponded && record.vv.length > 0)) return false;
     this.#hasRepairedCorrupt = true;
     const members = this.#corrupt.splice(0);
-    this.#outstanding.push(...members);
+    for (const member of members) this.markOutstanding(member);
     for (const member of members) {
       this.#repair(member, record, () => {
-        this.#markResponded(member);
         if (member === this.#deps.ring.self) this.#readLocal(member);
         else this.#query(member, 'record', emptyBytes);
       });
@@ -361,26 +310,12 @@ export class QuorumRead implements TimeoutListener {
     else system.timers.after(extraMs, fail);
   }
 
-  /**
-   * Sends a hedged request if a member is overdue. The threshold is relative to normal latency,
-   * because in a busy ring all members are slow.
-   */
-  #hedge(): void {
-    if (!this.outcome.pending) return;
-    const waitedMs = this.#deps.system.clock.monotonicMs() - this.#startedAtMs;
-    const isOverdue = this.#outstanding.some((member) =>
-      this.#deps.ring.isOverdue(member, waitedMs),
-    );
-    if (isOverdue && !this.#queryNext()) return;
-    this.#hedgeWait = this.#deps.hedge.add(this);
-  }
-
   #fail(reachable: number): void {
     if (!this.outcome.pending) return;
-    this.#cancelTimers();
-    const { needed } = this.#tracker;
-    if (this.#deps.ring.readLayout.version !== this.#version) {
-      const retryOptions = { source: this.#source, strict: this.#fallbacks === noMembers };
+    this.end();
+    const { needed } = this;
+    if (this.#deps.ring.readLayout.version !== this.layout) {
+      const retryOptions = { source: this.source, strict: this.#isStrict };
       this.outcome.resolveWith(() =>
         new QuorumRead(this.#deps, this.#recordKey, needed, retryOptions).start(),
       );
@@ -395,7 +330,7 @@ export class QuorumRead implements TimeoutListener {
     const { ring, replica, transport, counts, settings, unreplicated } = this.#deps;
     const isReplicating = unreplicated.pendingFor(this.#recordKey) !== undefined;
     const mayRepair = counts.repairsInFlight < maxRepairs && !isReplicating;
-    if (!this.#owners.includes(member) || !mayRepair) {
+    if (!this.owners.includes(member) || !mayRepair) {
       onDone();
       return;
     }

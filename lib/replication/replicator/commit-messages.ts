@@ -22,7 +22,7 @@ import type { StagedRow } from '../../storage/replica/record-store.ts';
 import type { PopEntry } from '../pops/pop-messages.ts';
 import { encodePop, readPop } from '../pops/pop-messages.ts';
 
-const commitFlags = { hasLease: 1, hasPop: 2, reportsUnseen: 4 } as const;
+const commitFlags = { hasLease: 1, hasPop: 2, reportsUnseen: 4, isSynced: 8 } as const;
 
 export const commitStatus = {
   stored: 0,
@@ -39,6 +39,17 @@ export interface CommitHeader {
   readonly leaseId: number;
   readonly pop: PopEntry | undefined;
   readonly reportsUnseen: boolean;
+  /** Delays the response until the records are on disk. Version 0.3.0 ignores this. */
+  readonly isSynced?: boolean;
+}
+
+/** A record to send: a row as it is stored, or an encoded record. */
+export type OutgoingRecord =
+  | Pick<StagedRow, 'recordKey' | 'row'>
+  | Pick<CommittedRecord, 'recordKey' | 'bytes'>;
+
+export function bytesOf(record: OutgoingRecord): Buffer {
+  return 'row' in record ? encodedRecordInRow(record.row) : record.bytes;
 }
 
 export interface CommittedRecord {
@@ -56,25 +67,29 @@ const headerBytes = 16;
 
 /** Copies the encoded records out of their rows. */
 export function encodeCommit(
-  { layout, leaseId, pop, reportsUnseen }: CommitHeader,
-  rows: readonly Pick<StagedRow, 'recordKey' | 'row'>[],
+  { layout, leaseId, pop, reportsUnseen, isSynced }: CommitHeader,
+  rows: readonly OutgoingRecord[],
   flushed: Pick<FlushTimestamps, 'of'>,
   heartbeat: () => void = noop,
 ): Buffer {
   let capacity = headerBytes;
-  for (const { recordKey, row } of rows) capacity += recordKey.storageKey.length + row.length;
+  for (const record of rows)
+    capacity +=
+      record.recordKey.storageKey.length + ('row' in record ? record.row : record.bytes).length;
   const flags =
     (leaseId === 0 ? 0 : commitFlags.hasLease) |
     (pop === undefined ? 0 : commitFlags.hasPop) |
-    (reportsUnseen ? commitFlags.reportsUnseen : 0);
+    (reportsUnseen ? commitFlags.reportsUnseen : 0) |
+    (isSynced ? commitFlags.isSynced : 0);
   const writer = new ByteWriter(capacity).byte(flags).varint(layout);
   if (leaseId !== 0) writer.u48(leaseId);
   if (pop !== undefined) writer.bytes(encodePop(pop));
   writer.varint(rows.length);
-  for (const { recordKey, row } of rows) {
+  for (const record of rows) {
+    const { recordKey } = record;
     if (rows.length >= heartbeatMinItems) heartbeat();
     writer.timestamp(flushed.of(recordKey.db)).lengthPrefixed(recordKey.storageKey);
-    writer.lengthPrefixed(encodedRecordInRow(row));
+    writer.lengthPrefixed(bytesOf(record));
   }
   return writer.finish();
 }
@@ -98,7 +113,8 @@ export function decodeCommits(
       records.push(readCommittedRecord(reader));
     }
     const reportsUnseen = (flags & commitFlags.reportsUnseen) !== 0;
-    transactions.push({ layout, leaseId, pop, reportsUnseen, records });
+    const isSynced = (flags & commitFlags.isSynced) !== 0;
+    transactions.push({ layout, leaseId, pop, reportsUnseen, isSynced, records });
   }
   return transactions;
 }

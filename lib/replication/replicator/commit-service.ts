@@ -13,20 +13,22 @@ import type { PeerId, PeerRequest, Transport } from '../../cluster/transport/tra
 import { refusalText } from '../../cluster/transport/transport.ts';
 import type { Record } from '../../model/causal/record.ts';
 import { decodeRecord } from '../../model/causal/record-codec.ts';
+import type { Store } from '../../storage/engine/store.ts';
 import type { CommitWaiter } from '../../storage/engine/write-batch.ts';
 import type { ReplicaStore } from '../../storage/replica/record-store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
+import type { LeaseGrantor } from '../locks/lease-grantor.ts';
 import { hasUnseenWinner } from '../operations/update-core.ts';
 import type { UnackedPops } from '../pops/unacked-pops.ts';
 import type { CommittedRecord, CommittedTransaction } from './commit-messages.ts';
 import { commitStatus, decodeCommits } from './commit-messages.ts';
-import type { LeaseGrantor } from '../locks/lease-grantor.ts';
 
 export interface CommitServiceDeps {
   readonly grantor: Pick<LeaseGrantor, 'trackCommit'>;
   readonly records: ReplicaStore;
   readonly replica: Replica;
   readonly ring: RingView;
+  readonly store: Pick<Store, 'sync'>;
   readonly transport: Pick<Transport, 'announceBusy'>;
   readonly unackedPops: Pick<UnackedPops, 'trackReplicated'>;
 }
@@ -35,7 +37,10 @@ export function storeCommits(
   deps: CommitServiceDeps,
   { from, body }: PeerRequest,
 ): Deferred<Buffer> {
-  return storeTransactions(deps, from, decodeCommits(body, deps.replica.rows.heartbeat));
+  const transactions = decodeCommits(body, deps.replica.rows.heartbeat);
+  const stored = storeTransactions(deps, from, transactions);
+  if (!transactions.some(({ isSynced }) => isSynced)) return stored;
+  return stored.then((statuses) => deps.store.sync().then(() => statuses));
 }
 
 /** Resolves with the `commitStatus` of each transaction. `ifFits` refuses those that need too much space. */

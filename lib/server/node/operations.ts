@@ -105,8 +105,16 @@ export class Operations {
     this.#forwarder = new Forwarder(deps);
     const isSingleNode = (): boolean => this.#isSingleNode;
     const { unackedPops } = this;
-    const { locator, replica, ring, settings, transport } = deps;
-    this.#commits = { grantor, records: replica.staging, replica, ring, transport, unackedPops };
+    const { locator, replica, ring, settings, store, transport } = deps;
+    this.#commits = {
+      grantor,
+      records: replica.staging,
+      replica,
+      ring,
+      store,
+      transport,
+      unackedPops,
+    };
     this.#consensus = new Consensus(deps, (section, executor) =>
       applySection(this.#commits, section, executor),
     );

@@ -3,13 +3,16 @@ import fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
 import { encodeRecord } from '../../../lib/model/causal/record-codec.ts';
 import { quorumPolicy } from '../../../lib/replication/operations/quorum-policy.ts';
-import { decodeCommits, encodeCommit } from '../../../lib/replication/replicator/commit-messages.ts';
 import type { ForwardedKeyWrite } from '../../../lib/replication/pipeline/requests/forward-messages.ts';
 import {
   decodeForwardedRequests,
   decodeUpdateResult,
   encodeUpdateResult,
 } from '../../../lib/replication/pipeline/requests/forward-messages.ts';
+import {
+  decodeCommits,
+  encodeCommit,
+} from '../../../lib/replication/replicator/commit-messages.ts';
 import { anyRecord, anyTimestamp, anyVector } from '../../model/causal/arbitraries.ts';
 import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
 import { encodeForwardedRequests, increment, rowOf, setTo } from './pipeline-harness.ts';
@@ -128,6 +131,7 @@ describe('commit messages', () => {
       layout: fc.nat(),
       leaseId: fc.oneof(fc.constant(0), anyId),
       reportsUnseen: fc.boolean(),
+      isSynced: fc.boolean(),
       pop: optional(fc.record({ number: anyId, popped: fc.array(anyPopped, { maxLength: 2 }) })),
       records: fc.array(fc.tuple(anyKey, anyRecord), { minLength: 1, maxLength: 3 }),
     })

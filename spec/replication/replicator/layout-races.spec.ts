@@ -3,9 +3,12 @@
 import { expect } from 'chai';
 import { peerErrorTexts } from '../../../lib/base/error-codes.ts';
 import { Deferred } from '../../../lib/base/maybe-promise.ts';
+import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
 import { plainSibling } from '../../../lib/model/causal/record.ts';
-import { scanRing } from '../../../lib/replication/scans/ring-scan.ts';
+import { encodeRecord } from '../../../lib/model/causal/record-codec.ts';
+import { RequestBatcher } from '../../../lib/replication/messaging/request-batcher.ts';
 import { Replication } from '../../../lib/replication/replicator/replication.ts';
+import { scanRing } from '../../../lib/replication/scans/ring-scan.ts';
 import type { RecordKey } from '../../../lib/storage/records/record-key.ts';
 import { captureError } from '../../contract/storage-contract.ts';
 import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
@@ -67,14 +70,33 @@ describe('during a layout change', () => {
 
   it('a fallback that becomes an owner stores its write instead of sending it to itself', async () => {
     const { deps } = harness.node('d');
-    const needs = { w: 2, reportUnseen: false, onBehalfOf: deps.ring.numberOf(nodeIdOf('a')) ?? 0 };
+    const commitMessages = new RequestBatcher(deps, peerKinds.commit);
+    const outcomes: string[] = [];
+    const replicate = (recordKey: RecordKey): Replication =>
+      new Replication(
+        { ...deps, commitMessages },
+        {
+          records: [{ recordKey, bytes: encodeRecord(record) }],
+          w: 2,
+          leaseId: 0,
+          pop: undefined,
+          reportsUnseen: false,
+          isSloppy: false,
+          onBehalfOf: deps.ring.numberOf(nodeIdOf('a')),
+          mayRecover: () => true,
+          hintRules: () => ({ usesFallbacks: true, isPartial: () => false }),
+          onReplicated: () => outcomes.push('replicated'),
+          onFailed: ({ message }) => outcomes.push(message),
+        },
+      );
     // With one owner down, the writes wait for the fallback's own commit.
     harness.down.add(nodeIdOf('b'));
-    const writes = recordKeys.map((recordKey) => Replication.start(deps, recordKey, record, needs));
+    const writes = recordKeys.map(replicate);
+    for (const write of writes) write.start();
     await harness.adopt(harness.next(joinChange('d')));
     harness.down.clear();
     for (const write of writes) write.resolve();
-    await harness.time.run(Promise.allSettled(writes.map(({ outcome }) => outcome)));
+    await harness.until(() => outcomes.length === writes.length);
     await harness.time.advance(10);
     expect(harness.handled.filter(([from, to]) => from === to)).to.deep.equal([]);
   });

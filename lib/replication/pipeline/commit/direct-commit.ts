@@ -7,7 +7,6 @@ import type { MaybePromise } from '../../../base/maybe-promise.ts';
 import { awaitAll, Deferred } from '../../../base/maybe-promise.ts';
 import { nodeIdBytes } from '../../../cluster/membership/identity.ts';
 import type { Timestamp } from '../../../model/causal/hybrid-clock.ts';
-import type { Record } from '../../../model/causal/record.ts';
 import { decodeRecord, encodeRecord } from '../../../model/causal/record-codec.ts';
 import type { Store } from '../../../storage/engine/store.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
@@ -21,7 +20,8 @@ import {
   tooFewReplicasError,
   uncertainWriteError,
 } from '../../quorum/quorum-errors.ts';
-import { deferLocalWrite, Replication } from '../../replicator/replication.ts';
+import { deferLocalWrite } from '../../replicator/record-copies.ts';
+import { Replication } from '../../replicator/replication.ts';
 import { sendFlush } from '../../replicator/ring-flush.ts';
 import type { Execution } from '../execute/execution.ts';
 import { allowsSloppyQuorum, sloppyQuorumError } from '../requests/sloppy-quorum.ts';
@@ -133,29 +133,39 @@ export class DirectCommit {
       waits ??= [];
       waits.push(pending);
       // Copy the record now, because the commit may reuse the memory of its row.
-      const record = staged.readUnreplicatedWrite && decodeRecord(encodeRecord(staged.record));
-      if (record) waits.push(deferLocalWrite(() => this.#writeBack(recordKey, record, request)));
+      const bytes = staged.readUnreplicatedWrite && encodeRecord(staged.record);
+      if (bytes) waits.push(deferLocalWrite(() => this.#writeBack(recordKey, bytes, request)));
     }
     return waits;
   }
 
   /** Sends a record that was read to its owners. Resolves once W nodes hold it. */
-  #writeBack(recordKey: RecordKey, record: Record, request: WriteRequest): MaybePromise<unknown> {
-    const { commitMessages, replica, ring, unreplicated } = this.#deps;
-    const again = (): MaybePromise<unknown> => this.#writeBack(recordKey, record, request);
+  #writeBack(recordKey: RecordKey, bytes: Buffer, request: WriteRequest): MaybePromise<unknown> {
+    const { replica, ring, unreplicated } = this.#deps;
+    const again = (): MaybePromise<unknown> => this.#writeBack(recordKey, bytes, request);
     const transaction = unreplicated.pendingFor(recordKey);
     if (transaction !== undefined) return transaction.then(again, again);
-    commitMessages.flush();
-    const needs = {
+    const { isSloppy, policy } = request;
+    const outcome = new Deferred<void>();
+    const replication = new Replication(this.#deps, {
+      records: [{ recordKey, bytes }],
       w: this.#configuredW(recordKey.db),
-      reportUnseen: false,
+      leaseId: 0,
+      pop: undefined,
+      reportsUnseen: false,
+      isSloppy,
       onBehalfOf: ring.self,
-      isStrict: isStrict(this.#deps, request.policy, recordKey.db),
-      isPartial: request.isSloppy,
-    };
-    const replication = Replication.start(this.#deps, recordKey, record, needs);
-    notifyWhenSettled(replica.merge(recordKey, record), replication);
-    return replication.outcome;
+      mayRecover: () => true,
+      hintRules: () => ({
+        usesFallbacks: !isStrict(this.#deps, policy, recordKey.db),
+        isPartial: () => isSloppy,
+      }),
+      onReplicated: () => outcome.resolve(),
+      onFailed: (error) => outcome.reject(error),
+    });
+    replication.start();
+    notifyWhenSettled(replica.merge(recordKey, decodeRecord(bytes)), replication);
+    return outcome;
   }
 
   /** Sends the flushes to all members, after earlier transactions and ahead of later writes. */

@@ -7,7 +7,7 @@
 import { assert } from '../../../base/assert.ts';
 import type { RedisError } from '../../../base/errors.ts';
 import type { Deferred, MaybePromise } from '../../../base/maybe-promise.ts';
-import { awaitAll } from '../../../base/maybe-promise.ts';
+import { awaitAll, noop } from '../../../base/maybe-promise.ts';
 import type { FullDisks } from '../../../cluster/leadership/full-disks.ts';
 import { majorityOf } from '../../../cluster/membership/paxos.ts';
 import { isExpired } from '../../../model/causal/visibility.ts';
@@ -21,7 +21,7 @@ import {
   tooFewReplicasError,
   uncertainWriteError,
 } from '../../quorum/quorum-errors.ts';
-import { storeLocalHints } from '../../replicator/replication.ts';
+import { storeHints } from '../../replicator/record-copies.ts';
 import type { Claimer } from '../claim/claimer.ts';
 import type { Execution } from '../execute/execution.ts';
 import type { Batch } from '../requests/batch.ts';
@@ -249,7 +249,8 @@ export class OrderedCommit implements RequestWait {
     const { ring } = this.#deps;
     const isOwned = ({ recordKey }: StagedRow): boolean =>
       ring.ownerSets(recordKey.slot).some((owners) => owners.includes(owner));
-    if (owner !== ring.self) storeLocalHints(this.#deps, owner, rows.filter(isOwned), 'courtesy');
+    if (owner !== ring.self)
+      storeHints(this.#deps, owner, rows.filter(isOwned), () => 'courtesy').catch(noop);
   }
 }
 

@@ -4,7 +4,6 @@ import { NotCoordinator, StoreError } from '../../../base/errors.ts';
 import type { MaybePromise } from '../../../base/maybe-promise.ts';
 import { isPromise } from '../../../base/maybe-promise.ts';
 import { expiryTimeMs } from '../../../base/runtime/expiry-time.ts';
-import type { FailedPeerDrain } from '../../../cluster/leadership/peer-drain.ts';
 import { majorityOf } from '../../../cluster/membership/paxos.ts';
 import { peerKinds } from '../../../cluster/transport/peer-messages.ts';
 import type { Record } from '../../../model/causal/record.ts';
@@ -13,19 +12,18 @@ import { holdsCollection } from '../../../model/causal/visibility.ts';
 import type { Store } from '../../../storage/engine/store.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
 import { largeCollectionSize } from '../../../storage/replica/collections/collection-discovery.ts';
-import type { TermsView } from '../../quorum/deps.ts';
 import { RequestBatcher } from '../../messaging/request-batcher.ts';
+import type { TermsView } from '../../quorum/deps.ts';
 import type { SloppyWriteTracker } from '../../quorum/sloppy-write-tracker.ts';
 import type { DigestReads, QuorumRecord } from '../../reads/digest-reads.ts';
 import type { ElementReads } from '../../reads/element-reads.ts';
+import type { LeafCheckDeps, LeafCheckListener } from '../../reads/leaf-checks.ts';
+import { LeafCheck } from '../../reads/leaf-checks.ts';
 import type { QuorumReadDeps } from '../../reads/quorum-read.ts';
 import { countOwnersToRead, readBeforeWrite } from '../../reads/read-before-write.ts';
 import { repairCorruptRecord } from '../../reads/record-repair.ts';
-import type { LeafCheckDeps, LeafCheckListener } from '../../reads/leaf-checks.ts';
-import { LeafCheck } from '../../reads/leaf-checks.ts';
 
 export interface QuorumLoaderDeps extends QuorumReadDeps, LeafCheckDeps {
-  readonly lastMessages: Pick<FailedPeerDrain, 'hasRecentDisconnect' | 'allDrained'>;
   readonly store: Store;
   readonly sloppyWrites: SloppyWriteTracker;
   readonly terms: TermsView;
@@ -78,31 +76,25 @@ export class QuorumLoader {
   /** Finds out cheaply whether the key needs `read`. The listener may be called at once. */
   check(key: RecordKey, r: number, grantor: number | undefined, listener: LeafCheckListener): void {
     const { ring } = this.#deps;
-    const members = this.#membersToCheck(key, r, grantor);
-    if (members === undefined || members.length === 1) {
-      listener.onLeafChecked(key, members !== undefined);
+    const owners = ring.ownersOf(key.slot);
+    const source = grantor === ring.self ? undefined : grantor;
+    if (!this.#mayCompareLeaves(key, owners, source)) {
+      listener.onLeafChecked(key, false);
       return;
     }
-    const check = new LeafCheck(this.#deps, key, members.length - 1, listener);
-    for (const member of members) if (member !== ring.self) this.#leafChecks.add(member, check);
+    const needed = Math.max(r, countOwnersToRead(this.#deps, owners, r));
+    new LeafCheck(this.#deps, this.#leafChecks, key, { owners, needed, source }, listener).start();
   }
 
-  /** Returns a read quorum that includes this node, or undefined if leaves cannot be relied on. */
-  #membersToCheck(key: RecordKey, r: number, grantor: number | undefined): number[] | undefined {
+  #mayCompareLeaves(
+    key: RecordKey,
+    owners: readonly number[],
+    source: number | undefined,
+  ): boolean {
     const { damage, lastMessages, ring, trees } = this.#deps;
-    const owners = ring.ownersOf(key.slot);
-    if (key.isElement || !trees.complete || !owners.includes(ring.self)) return undefined;
-    if (isPromise(lastMessages.allDrained)) return undefined;
-    if (this.#isLarge(key)) return undefined;
-    let members =
-      grantor === undefined || grantor === ring.self ? [ring.self] : [ring.self, grantor];
-    const count = Math.max(r, countOwnersToRead(this.#deps, owners, r));
-    while (members.length < count) {
-      const member = ring.nearest(owners, members);
-      if (member === undefined) return undefined;
-      members = members.length === 1 ? [ring.self, member] : [...members, member];
-    }
-    return damage.isPossibleAmong(members) ? undefined : members;
+    if (key.isElement || !trees.complete || !owners.includes(ring.self)) return false;
+    if (source !== undefined && (ring.isDown(source) || damage.isPossibleAt(source))) return false;
+    return !isPromise(lastMessages.allDrained) && !this.#isLarge(key);
   }
 
   /** Returns the quorum's record of a key, and merges the quorum's elements into the replica. */

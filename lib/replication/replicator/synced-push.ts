@@ -1,8 +1,9 @@
 /**
- * Sends a record to its owners, which acknowledge only after syncing it to disk. Only then may the
+ * Sends records to their owners, which acknowledge only after syncing them to disk. Only then may the
  * sender delete its copy (rule: sync before delete).
  */
 
+import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { andThen, Deferred } from '../../base/maybe-promise.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import { peerKinds } from '../../cluster/transport/peer-messages.ts';
@@ -11,32 +12,82 @@ import type { Record } from '../../model/causal/record.ts';
 import { decodeRecord } from '../../model/causal/record-codec.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
+import type { Hint } from '../../storage/replica/hint-store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
-import { delayedMergeAccess, isPeerCorruptionError } from '../quorum/damage-tracker.ts';
 import { timeoutForSize } from '../messaging/deadlines.ts';
-import type { OperationSettings } from '../quorum/deps.ts';
 import { headerForWrite } from '../messaging/message-header.ts';
 import {
   decodeReplicate,
   encodeReplicate,
   replicateFlags,
 } from '../messaging/replicate-messages.ts';
+import { delayedMergeAccess, isPeerCorruptionError } from '../quorum/damage-tracker.ts';
+import type { OperationSettings } from '../quorum/deps.ts';
+import { commitStatus, encodeCommit, type OutgoingRecord } from './commit-messages.ts';
 
 /** Extra timeout to allow for the owners' fsync. */
 const fsyncTimeoutMs = 5000;
+/** A larger message would stall its receiver. */
+const maxAtomicBytes = 64 * 1024 * 1024;
+
+interface SyncedPushDeps {
+  readonly replica: Replica;
+  readonly ring: RingView;
+  readonly settings: () => OperationSettings;
+  readonly store: Store;
+  readonly transport: Transport;
+}
+
+/**
+ * Like `pushRecordDurably`, for records that each owner should store atomically. An owner that has not
+ * synced them as one transaction gets them one by one, which also tells why it has refused them.
+ */
+export async function pushTransactionDurably(
+  deps: SyncedPushDeps,
+  records: readonly Pick<Hint, 'recordKey' | 'record' | 'row'>[],
+  owners: readonly number[],
+): Promise<void> {
+  const bytes = records.reduce((sum, { row }) => sum + row.length, 0);
+  const isAtomic = records.length > 1 && bytes <= maxAtomicBytes;
+  const unsynced = isAtomic ? await commitDurably(deps, records, owners) : owners;
+  if (unsynced.length === 0) return;
+  await Promise.all(
+    records.map(({ recordKey, record }) => pushRecordDurably(deps, recordKey, record, unsynced)),
+  );
+}
+
+/** Returns the owners that may not have the transaction on disk. */
+async function commitDurably(
+  deps: SyncedPushDeps,
+  records: readonly OutgoingRecord[],
+  owners: readonly number[],
+): Promise<readonly number[]> {
+  const { replica, ring, transport } = deps;
+  const header = {
+    layout: ring.version,
+    leaseId: 0,
+    pop: undefined,
+    reportsUnseen: false,
+    isSynced: true,
+  };
+  const body = encodeCommit(header, records, replica.flushed);
+  const timeoutMs = fsyncTimeoutMs + timeoutForSize(deps, body.length);
+  const push = (owner: number): MaybePromise<boolean> => {
+    if (owner === ring.self) return false;
+    return transport
+      .call(ring.idOf(owner), peerKinds.commit, body, timeoutMs)
+      .then(([status]) => status === commitStatus.stored && ring.supports(owner, 'version-0.4'));
+  };
+  const areSynced = await Promise.all(owners.map(push));
+  return owners.filter((_, at) => !areSynced[at]);
+}
 
 /**
  * Resolves once all `owners`, which may include this node, have the record on disk. Rejects with
  * the first PeerError or StoreError. `record` is borrowed for the current tick.
  */
 export function pushRecordDurably(
-  deps: {
-    readonly replica: Replica;
-    readonly ring: RingView;
-    readonly settings: () => OperationSettings;
-    readonly store: Store;
-    readonly transport: Transport;
-  },
+  deps: SyncedPushDeps,
   recordKey: RecordKey,
   record: Record,
   owners: readonly number[],
