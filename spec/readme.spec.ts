@@ -75,10 +75,11 @@ describe('README and docs', () => {
     expect(missing).to.deep.equal([]);
   });
 
-  it('every invariant cited in a comment is defined in docs/internals/invariants.md', () => {
-    const rules = [...read('docs/internals/invariants.md').matchAll(/^### (.*)$/gm)].map((match) =>
-      (match[1] ?? '').toLowerCase(),
-    );
+  it('every invariant cited in a comment is defined in docs/internals/invariants', () => {
+    const rules = manual
+      .filter((page) => page.startsWith('internals/invariants/'))
+      .flatMap((page) => [...read(join('docs', page)).matchAll(/^## (.*)$/gm)])
+      .map((match) => (match[1] ?? '').toLowerCase());
     const sources = ['lib', 'spec', 'bench'].flatMap((folder) =>
       readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
         .filter((name) => name.endsWith('.ts') && name !== 'readme.spec.ts')

@@ -414,7 +414,7 @@ export function transportContract(name: string, make: () => Promise<TransportHar
       const [a, b] = [await start(0), await start(1)];
       expect(await harness.run(a.failure(b, 1))).to.equal('unreachable');
       expect(a.transport.isConnected(b.peerId)).to.equal(false);
-      expect(a.transport.receiveCount(b.peerId)).to.equal(0);
+      expect(a.transport.traffic(b.peerId).receiveCount).to.equal(0);
     });
 
     it('delivers a heartbeat while a reply is still pending', async () => {
@@ -423,9 +423,9 @@ export function transportContract(name: string, make: () => Promise<TransportHar
         b.transport.sendHeartbeat();
         return new Deferred<Buffer>();
       });
-      const before = a.transport.receiveCount(b.peerId);
+      const before = a.transport.traffic(b.peerId).receiveCount;
       a.transport.call(b.peerId, 2, emptyBytes, 5000).listen(fail, () => undefined);
-      while (a.transport.receiveCount(b.peerId) === before) {
+      while (a.transport.traffic(b.peerId).receiveCount === before) {
         await harness.run(sleepFor(a.machine.system.timers, 1));
       }
     });
@@ -527,9 +527,9 @@ export function transportContract(name: string, make: () => Promise<TransportHar
 
     it('counts a reply as evidence that the peer is alive', async () => {
       const [a, b] = await pair();
-      const before = a.transport.receiveCount(b.peerId);
+      const before = a.transport.traffic(b.peerId).receiveCount;
       await harness.run(a.request(b, 'x'));
-      expect(a.transport.receiveCount(b.peerId)).to.be.above(before);
+      expect(a.transport.traffic(b.peerId).receiveCount).to.be.above(before);
     });
 
     it('uses an independent link for each direction', async () => {

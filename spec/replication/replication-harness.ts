@@ -18,6 +18,7 @@ import { loadMembership } from '../../lib/cluster/membership/ring-rows.ts';
 import { Topology } from '../../lib/cluster/membership/topology.ts';
 import { BusyPeriods } from '../../lib/cluster/transport/busy-periods.ts';
 import {
+  noTraffic,
   PeerError,
   type PeerId,
   type PeerRequest,
@@ -427,7 +428,8 @@ function createTransport(harness: ReplicationHarness, node: ReplicationTestNode)
     linkCounts: () => ({ open: 0, plaintext: 0, renewing: 0 }),
     sent: { frames: 0, messages: 0 },
     onOutdated: () => undefined,
-    receiveCount: () => 0,
+    traffic: () => noTraffic,
+    refreshToken: () => {},
     inboundClosed: () => new Deferred(),
     onConnected: () => undefined,
     onDisconnected: () => undefined,

@@ -51,8 +51,8 @@ export const blockingMutants: readonly Mutant[] = [
     'BL6',
     'the end of a registration is not resent',
     'lib/replication/blocking/wait-service.ts',
-    'step }, expiresAtMs, noop)',
-    'step }, 0, noop)',
+    'step }, expiresAtMs)',
+    'step }, 0)',
   ),
   mutant(
     'BL7',

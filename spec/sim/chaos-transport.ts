@@ -17,8 +17,8 @@ import {
   type PeerRequestHandler,
   type Transport,
 } from '../../lib/cluster/transport/transport.ts';
-import { commitStatus } from '../../lib/replication/replicator/commit-messages.ts';
 import { decodeForwardedRequests } from '../../lib/replication/pipeline/requests/forward-messages.ts';
+import { commitStatus } from '../../lib/replication/replicator/commit-messages.ts';
 import type { SeededRandom } from './seeded-random.ts';
 
 /** The probability of each message fault, and the maximum delay. */
@@ -169,8 +169,12 @@ export class ChaosTransport implements Transport {
     this.#inner.announceBusy(busyMs);
   }
 
-  receiveCount(peer: PeerId): number {
-    return this.#inner.receiveCount(peer);
+  traffic(peer: PeerId): ReturnType<Transport['traffic']> {
+    return this.#inner.traffic(peer);
+  }
+
+  refreshToken(peer: PeerId): void {
+    this.#inner.refreshToken(peer);
   }
 
   onConnected(listener: (peer: PeerId, address: PeerAddress) => void): void {

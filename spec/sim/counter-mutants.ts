@@ -10,8 +10,8 @@ export const counterMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/transactions/counter-contexts.ts',
-        find: "ring.allSupport('counters')",
-        replace: 'false',
+        find: 'isEnabled: () => true',
+        replace: 'isEnabled: () => false',
       },
     ],
   },
@@ -70,11 +70,11 @@ export const counterMutants: readonly Mutant[] = [
     ],
   },
   {
-    name: 'no-checkpoints',
+    name: 'no-outage-marks',
     why: 'a value set on a fallback cancels later increments',
     only: 'counters',
     edits: [
-      { file: 'lib/model/counters/counter.ts', find: 'checkpoint ?? latest', replace: 'latest' },
+      { file: 'lib/model/counters/counter.ts', find: 'outageMark ?? latest', replace: 'latest' },
     ],
   },
   {

@@ -44,7 +44,11 @@ for (const nodes of [1, 4]) {
               ? ['HSET', `${round} ${at}`, 'a', value]
               : ['SET', `${round} ${at}`, value],
           );
-          expect(errorsIn(await pipeline(ring, writes, round % nodes))).to.deep.equal([]);
+          // The writes of one pipeline are admitted together, so their size adds to the excess.
+          for (let at = 0; at < writes.length; at += 5) {
+            const replies = await pipeline(ring, writes.slice(at, at + 5), round % nodes);
+            expect(errorsIn(replies)).to.deep.equal([]);
+          }
           await pipeline(
             ring,
             hot.map((key) => ['GET', key]),

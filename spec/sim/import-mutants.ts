@@ -29,8 +29,8 @@ export const importMutants: readonly Mutant[] = [
     "if (code === 'uncertain') return; if (",
   ),
   mutant(
-    'import-keeps-checkpoint',
-    'a crash resumes from the checkpoint of an earlier shutdown',
+    'import-keeps-resume-point',
+    'a crash resumes from the resume point of an earlier shutdown',
     'lib/server/live-import/live-import.ts',
     '{ record, checkpoint: undefined }',
     '{ record }',
@@ -90,7 +90,11 @@ export const importMutants: readonly Mutant[] = [
     why: 'an import ends unnoticed while the importing node is down',
     spec: cutover,
     edits: [
-      { file: 'lib/server/live-import/live-import.ts', find: ': [importerDown])', replace: ': [])' },
+      {
+        file: 'lib/server/live-import/live-import.ts',
+        find: ': [importerDown])',
+        replace: ': [])',
+      },
     ],
   },
   {

@@ -99,7 +99,7 @@ async function injectFault(
   source.isReachable = true;
   await ring.time.run(Promise.all(ring.present.map((member) => harness.untilUp(member))));
   if (kind !== 'restart' || random.chance(0.5)) return;
-  // The checkpoint of the restart is outdated by the time of this crash.
+  // The resume point of the restart is outdated by the time of this crash.
   await ring.time.advance(2000);
   harness.crash(node, forMs);
   await ring.time.advance(forMs + 1);

@@ -8,6 +8,7 @@ import { blockingMutants } from './blocking-mutants.ts';
 import { collectionMutants } from './collection-mutants.ts';
 import { counterMutants } from './counter-mutants.ts';
 import { crossGroupMutants } from './cross-group-mutants.ts';
+import { detectorMutants } from './detector-mutants.ts';
 import { expiryMutants } from './expiry-mutants.ts';
 import { importMutants } from './import-mutants.ts';
 import { linearMutants } from './linear-mutants.ts';
@@ -161,9 +162,9 @@ export const mutants: readonly Mutant[] = [
     why: 'a DYN.PUT is retried at the next coordinator when the first stops responding',
     edits: [
       {
-        file: 'lib/replication/pipeline/route/router.ts',
-        find: 'if (this.#mayRepeat(request))',
-        replace: "if (this.#mayRepeat(request) || request.access === 'context')",
+        file: 'lib/replication/pipeline/modes/direct-mode.ts',
+        find: 'if (router.mayRepeat(request))',
+        replace: "if (router.mayRepeat(request) || request.access === 'context')",
       },
     ],
   },
@@ -172,8 +173,8 @@ export const mutants: readonly Mutant[] = [
     why: 'one fallback stands in for two owners and is counted twice toward W',
     edits: [
       {
-        file: 'lib/replication/replicator/replication.ts',
-        find: '!this.#fallbacks.includes(member) && ',
+        file: 'lib/replication/replicator/partition-write.ts',
+        find: '!this.usedFallbacks.includes(member) && ',
         replace: '',
       },
       {
@@ -386,6 +387,18 @@ export const mutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'hint-batch-unsynced',
+    why: 'a batch of hints is deleted before its target has synced it to disk',
+    spec: 'spec/sim/sloppy-handoff.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/replicator/synced-push.ts',
+        find: 'isSynced: true',
+        replace: 'isSynced: false',
+      },
+    ],
+  },
+  {
     name: 'V7n',
     why: 'a hint is deleted before its target has synced it to disk',
     edits: [
@@ -484,6 +497,7 @@ export const mutants: readonly Mutant[] = [
   },
   ...blockingMutants,
   ...collectionMutants,
+  ...detectorMutants,
   ...expiryMutants,
   ...importMutants,
   ...orderedMutants,

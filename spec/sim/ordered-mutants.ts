@@ -118,8 +118,8 @@ export const orderedMutants: readonly Mutant[] = [
     only: 'list-append',
     edits: [
       {
-        file: 'lib/replication/pipeline/execute/executor.ts',
-        find: 'request.isOrdered = true;',
+        file: 'lib/replication/pipeline/modes/direct-mode.ts',
+        find: 'this.#beginOrdered(request);',
         replace: ';',
       },
     ],
@@ -155,8 +155,8 @@ export const orderedMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/pipeline/claim/claimer.ts',
-        find: '    this.#onClaimed(batch);',
-        replace: 'this.#deps.replica.dotSource.clock.repeatFrom(0, () => this.#onClaimed(batch));',
+        find: '    onClaimed();',
+        replace: 'this.#deps.replica.dotSource.clock.repeatFrom(0, onClaimed);',
       },
     ],
   },
@@ -191,7 +191,7 @@ export const orderedMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/pipeline/load/loaded-records.ts',
-        find: 'isReplicated || isProposed',
+        find: 'isReplicated || this.isUncommitted(recordKey)',
         replace: 'isReplicated',
       },
     ],
@@ -203,8 +203,8 @@ export const orderedMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/operations/quorum-policy.ts',
-        find: "deps.ring.allSupport('ordered-commit')",
-        replace: 'false',
+        find: 'return 2 * Math.min(r ?? quorum.r, w ?? quorum.w) > quorum.n;',
+        replace: 'return false;',
       },
     ],
   },

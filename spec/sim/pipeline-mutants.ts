@@ -62,12 +62,10 @@ export const pipelineMutants: readonly Mutant[] = [
     only: 'transfers',
     edits: [
       {
-        file: 'lib/replication/pipeline/commit/quorum-commit.ts',
-        find: 'commitMessages.add(owner, this, length);',
+        file: 'lib/replication/replicator/replication.ts',
+        find: 'commitMessages.add(owner, request, request.body.length);',
         replace:
-          'const body = this.#body;\n' +
-          'const add = () => { this.#body = body; commitMessages.add(owner, this, length); };\n' +
-          'if (header.leaseId === 0) add(); else this.#deps.system.timers.after(5, add);',
+          'const { body } = request; const add = () => { request.body = body; commitMessages.add(owner, request, body.length); }; if (this.#write.leaseId === 0) add(); else this.#deps.system.timers.after(5, add);',
       },
     ],
   },
@@ -76,7 +74,7 @@ export const pipelineMutants: readonly Mutant[] = [
     why: 'an unanswered INCR is forwarded again, so it is applied twice',
     edits: [
       {
-        file: 'lib/replication/pipeline/route/router.ts',
+        file: 'lib/replication/pipeline/modes/direct-mode.ts',
         find: 'else if (!request.isReadOnly) return false;',
         replace: "else if (request.access !== 'modify') return false;",
       },

@@ -58,7 +58,7 @@ describe('DYN.RING REPORT', () => {
     expect((await reportOf(ring, 0)).nodes[1]?.vitals?.storageBytes).to.be.above(100_000);
   });
 
-  it("reports another member's transfer progress between checkpoints", async () => {
+  it("reports another member's transfer progress before it is saved", async () => {
     const ring = await startRing(3);
     for (let at = 0; at < 200; at += 1) await ring.run(0, 'SET', `key${at}`, 'v'.repeat(20_000));
     ring.crash(2, 'process');

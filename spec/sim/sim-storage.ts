@@ -227,12 +227,12 @@ export class SimStorage implements StorageEngine {
     await this.#wait();
   }
 
-  checkpoint(): Promise<void> {
+  consolidate(): Promise<void> {
     return this.compact();
   }
 
   /** This disk never frees the space of a batch, so lending it the ballast would not help. */
-  async checkpointBytes(): Promise<number> {
+  async consolidationBytes(): Promise<number> {
     return Number.POSITIVE_INFINITY;
   }
 

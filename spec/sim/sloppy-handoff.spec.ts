@@ -1,6 +1,7 @@
 /** Sloppy writes that reach their owners late, in parts or out of order. */
 
 import { expect } from 'chai';
+import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import { SplitRing } from './split-ring.ts';
 import { maxTimestampLeadMs } from './workload-harness.ts';
 
@@ -47,6 +48,29 @@ describe('the handoff of sloppy writes', () => {
     await addManyItems();
     await healWhileReading();
     expect(await split.majority(`GET ${key}`)).to.equal('text');
+  });
+
+  it('sends each owner a batch of hints once, and deletes it only when it is on disk', async () => {
+    const { ring } = split;
+    await split.split();
+    await split.minority(`HSET ${key} a 1 b 2`);
+    let recordMessages = 0;
+    for (const { transport } of [ring.at(0), ring.at(1)]) {
+      if (transport === undefined) throw new Error('the node is down');
+      const call = transport.call.bind(transport);
+      transport.call = (peer, kind, ...rest) => {
+        if (kind === peerKinds.replicate) recordMessages += 1;
+        return call(peer, kind, ...rest);
+      };
+    }
+    for (const kind of [peerKinds.roots, peerKinds.confirmLeaves]) ring.droppedKinds.add(kind);
+    split.reconnect();
+    while ((await split.total('hints_pending')) > 0) await ring.time.advance(2);
+    expect(recordMessages).to.equal(0);
+    for (const node of [0, 1]) ring.pause(node);
+    for (const node of [2, 3, 4]) ring.crash(node, 'power');
+    await ring.time.run(Promise.all([2, 3, 4].map((node) => ring.start(node))));
+    expect(await split.majority(`HMGET ${key} a b`)).to.deep.equal(['1', '2']);
   });
 
   it('expires the later parts of a large collection', async () => {

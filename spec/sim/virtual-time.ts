@@ -102,9 +102,10 @@ export class VirtualTime {
       every: (periodMs, run) => {
         let next: Timer;
         const reschedule = (): void => {
-          next = at(this.#nowMs + periodMs / speed, () => {
+          const dueAtMs = this.#nowMs + periodMs / speed;
+          next = at(dueAtMs, () => {
             reschedule();
-            run();
+            run((this.#nowMs - dueAtMs) * speed);
           });
         };
         reschedule();

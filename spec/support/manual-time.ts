@@ -36,12 +36,13 @@ export class ManualTime implements Clock, Timers {
     return { cancel: () => void this.#entries.delete(entry) };
   }
 
-  every(periodMs: number, run: () => void): Timer {
+  every(periodMs: number, run: (lateMs: number) => void): Timer {
     let next: Timer;
     const scheduleNext = (): void => {
+      const dueAtMs = this.#nowMs + periodMs;
       next = this.after(periodMs, () => {
         scheduleNext();
-        run();
+        run(this.#nowMs - dueAtMs);
       });
     };
     scheduleNext();

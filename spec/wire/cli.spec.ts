@@ -133,6 +133,14 @@ describe('the tool with a ring, which these tests change step by step', () => {
     );
   });
 
+  it("lists each node's background tasks in its JSON status", async () => {
+    for (const { vitals } of (await json('status')).nodes) {
+      const worker = vitals.workers.find(({ name }: { name: string }) => name === 'ring-time');
+      expect(worker).to.include({ state: 'scheduled', lastError: '' });
+      expect(worker.rounds).to.be.above(0);
+    }
+  });
+
   it('changes nothing for a plan, a mistake or a missing confirmation', async () => {
     const { ringVersion } = await json('status');
     expect((await run('ring plan leave n4')).stdout).to.match(

@@ -103,7 +103,6 @@ export class AdmissionController implements BackgroundThrottle {
   /** Number of long-running tasks that clients are waiting for. */
   #urgentTasks = 0;
   #isStopped = false;
-  #tickedAtMs = 0;
   #timer: Timer | undefined;
 
   constructor(system: System) {
@@ -116,8 +115,7 @@ export class AdmissionController implements BackgroundThrottle {
   }
 
   start(): void {
-    this.#tickedAtMs = this.#system.clock.monotonicMs();
-    this.#timer = this.#system.timers.every(tickMs, () => this.#tick());
+    this.#timer = this.#system.timers.every(tickMs, (lateMs) => this.#tick(lateMs));
   }
 
   /** Removes the pause, so that waiting tasks resume and notice that the node is stopping. */
@@ -180,10 +178,9 @@ export class AdmissionController implements BackgroundThrottle {
     return Math.max(this.#pauseMs, isServing ? servingPauseMs : 0);
   }
 
-  #tick(): void {
+  #tick(lateMs: number): void {
     const nowMs = this.#system.clock.monotonicMs();
-    this.#loopDelay.add(Math.max(0, nowMs - this.#tickedAtMs - tickMs));
-    this.#tickedAtMs = nowMs;
+    this.#loopDelay.add(lateMs);
     this.#ticksWithoutClients += 1;
     const backgroundIdle = nowMs - this.#grantedAtMs > idleAfterMs;
     const adaptQuickly = backgroundIdle || nowMs - this.#throttledSinceMs > idleAfterMs;

@@ -24,7 +24,11 @@ export interface Timer {
 
 export interface Timers {
   after(delayMs: number, run: () => void): Timer;
-  every(periodMs: number, run: () => void): Timer;
+  /**
+   * Runs the callback periodically, and tells it how long it was overdue. Missed runs are not made
+   * up for. The first run may be up to 50 ms early or late (timer-grid.ts).
+   */
+  every(periodMs: number, run: (lateMs: number) => void): Timer;
   /**
    * Runs the callback after the current tick, before the event loop waits for I/O (`setImmediate`).
    */

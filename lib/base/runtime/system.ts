@@ -1,13 +1,15 @@
 /** The real clock, timers, random numbers and hashes. Only `launch/` imports this file. */
+
 import { createHash, createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { performance } from 'node:perf_hooks';
 import realTimers from 'node:timers';
 import { crc32 } from 'node:zlib';
 import { readU48 } from '../bytes.ts';
 import type { Clock, Hashes, Log, Random, System, Timer, Timers } from './interfaces.ts';
+import { TimerGrid } from './timer-grid.ts';
 
 // Captured at load time, because the tests of an embedding application may install fake timers.
-const { setTimeout, clearTimeout, setInterval, clearInterval, setImmediate } = realTimers;
+const { setTimeout, clearTimeout, setImmediate } = realTimers;
 
 const clock: Clock = {
   wallMs: Date.now,
@@ -18,15 +20,18 @@ const clock: Clock = {
   },
 };
 
+function after(delayMs: number, run: () => void): Timer {
+  const handle = setTimeout(run, delayMs);
+  return { cancel: () => clearTimeout(handle) };
+}
+
+const grid = new TimerGrid(clock, { after });
+
 const timers: Timers = {
-  after: (delayMs, run) => timer(setTimeout(run, delayMs), clearTimeout),
-  every: (periodMs, run) => timer(setInterval(run, periodMs), clearInterval),
+  after,
+  every: (periodMs, run) => grid.every(periodMs, run),
   soon: (run) => void setImmediate(run),
 };
-
-function timer<T>(handle: T, clear: (handle: T) => void): Timer {
-  return { cancel: () => clear(handle) };
-}
 
 /**
  * Fetches random bytes from the operating system a page at a time, because each call costs 2 us.

@@ -1,7 +1,7 @@
 /**
  * Spreads each member's liveness, address and incarnation, for operators and cluster clients.
- * Gossip never changes ownership and is not used for routing (see `peer-health.ts`). The protocol
- * is SWIM with Lifeguard, over the existing peer links:
+ * Gossip never changes ownership and is not used for routing. It takes its observations from the
+ * failure detector (`peer-health.ts`). The protocol is SWIM with Lifeguard, over the peer links:
  *
  * - Every 500 ms, a probe and its reply carry a digest of the member table. A stable ring sends
  *   nothing else.
@@ -9,7 +9,7 @@
  *   and is piggybacked on probes, until it has reached all members.
  * - Nodes whose digests keep differing exchange the differing entries.
  *
- *   alive --probe fails--> suspect --not refuted--> down --higher incarnation--> alive
+ *   alive --unreachable--> suspect --not refuted--> down --higher incarnation--> alive
  *
  * Invariant: only a node itself changes its incarnation, and only upward, so its latest
  * announcement supersedes all earlier claims about it. A message to a member that is believed to be
@@ -34,7 +34,7 @@ import { LocalHealth, stallGraceMs } from './local-health.ts';
 import { type MemberEntry, mergeEntries, mergeNonces } from './member-entry.ts';
 import type { MemberInfo } from './member-info.ts';
 import { MemberTable } from './member-table.ts';
-import { Probes, probeRoundMs } from './probes.ts';
+import { Probes, relayTimeoutMs } from './probes.ts';
 import { Suspicions } from './suspicions.ts';
 import { MemberTableSync } from './table-sync.ts';
 
@@ -52,6 +52,8 @@ export interface GossipOptions {
    */
   onChange(entry: MemberEntry, before: MemberEntry | undefined): void;
   isMember(peer: PeerId): boolean;
+  /** True if this node's failure detector has marked the peer down. */
+  isDown(peer: PeerId): boolean;
 }
 
 const probePeriodMs = 500;
@@ -104,6 +106,7 @@ export class Gossip {
         periodMs: probePeriodMs,
         buildProbe: (peer) => this.#buildUpdate(peer),
         onReply: (peer, reply) => void this.#handleReply(peer, reply),
+        isDown: (peer) => options.isDown(peer),
         onProbeFailed: (peer) => this.#suspect(peer),
       },
     );
@@ -193,12 +196,9 @@ export class Gossip {
     return acknowledged;
   }
 
-  /**
-   * Probes a member immediately, because request routing has lost contact with it. Other nodes that
-   * lost contact do the same.
-   */
-  probeNow(id: PeerId): void {
-    if (this.#isRunning && this.#table.isPresent(id)) this.#probes.probe(id);
+  /** Call when the failure detector marks a member down. */
+  reportDown(id: PeerId): void {
+    if (this.#isRunning && this.#table.isPresent(id)) this.#probes.probeIndirectly(id);
   }
 
   get #own(): MemberEntry {
@@ -316,7 +316,7 @@ export class Gossip {
     this.#put({ ...this.#own, ...change, info, nonce, incarnation, state: 'alive' });
   }
 
-  /** Marks a member as suspect after this node's own probe failed. */
+  /** Marks a member as suspect after neither this node nor its relays have reached it. */
   #suspect(id: PeerId): void {
     const known = this.#table.get(id);
     const nowMs = this.#nowMs;
@@ -325,7 +325,7 @@ export class Gossip {
     const aliveSinceMs = this.#aliveSinceMs.get(id) ?? Number.NEGATIVE_INFINITY;
     if (nowMs - aliveSinceMs < stallGraceMs && !this.#transport.isConnected(id)) return;
     // Ignore a probe that may have started before the member came back.
-    if (nowMs - aliveSinceMs < probeRoundMs * this.#localHealth.factor) return;
+    if (nowMs - aliveSinceMs < relayTimeoutMs * this.#localHealth.factor) return;
     this.#merge({ entry: { ...known, state: 'suspect' }, accusers: [this.#own.id] }, this.#own.id);
   }
 

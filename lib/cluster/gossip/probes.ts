@@ -1,10 +1,13 @@
 /**
- * The SWIM failure detector (Das, Gupta, Motivala 2002). Probes members in shuffled round-robin
- * order, first directly and then through up to three relays, so that one broken link does not make
- * a member suspect. Members that are down are probed indefinitely, to detect when a network
+ * The probes of SWIM (Das, Gupta, Motivala 2002). Members are probed in shuffled round-robin order
+ * to exchange gossip. Members that are down are probed indefinitely, to detect when a network
  * partition heals.
  *
- *   direct probe (400 ms) --no reply--> 3 relays (600 ms, 400 ms per probe) --no ack--> failed
+ * Probes are ordinary traffic to the failure detector (membership/peer-health.ts), which alone
+ * decides that this node has lost a member. Up to three relays then probe that member, so that one
+ * broken link does not make it suspect.
+ *
+ *   down on this node --> 3 relays (600 ms, 400 ms per probe) --no ack--> failed
  *
  * A relay replies even if it cannot reach the target. A relay that does not reply worsens this
  * node's local health score. So does a late timer, which also invalidates the probe.
@@ -28,14 +31,14 @@ export interface ProbesOptions {
   buildProbe(peer: PeerId): Buffer;
   /** Handles the peer's reply. Must not throw. */
   onReply(peer: PeerId, reply: Buffer): void;
-  /** Called when both the direct and the indirect probes have failed. */
+  /** True if this node's failure detector has marked the peer down. */
+  isDown(peer: PeerId): boolean;
+  /** Called when neither this node nor its relays can reach the peer. */
   onProbeFailed(peer: PeerId): void;
 }
 
 const probeTimeoutMs = 400;
-const relayTimeoutMs = 600;
-/** Total time allowed for a direct probe and the indirect probes that follow it. */
-export const probeRoundMs = probeTimeoutMs + relayTimeoutMs;
+export const relayTimeoutMs = 600;
 const maxRelays = 3;
 /** Number of random draws allowed per member to be picked. */
 const triesPerPick = 4;
@@ -47,10 +50,11 @@ export class Probes {
   readonly #localHealth: LocalHealth;
   readonly #options: ProbesOptions;
   readonly #inFlight = new Set<PeerId>();
+  /** Members that relays are probing for this node. */
+  readonly #relayed = new Set<PeerId>();
   /** Members still to be probed in this round, taken from the end. */
   #probeOrder: PeerId[] = [];
   #timer: Timer | undefined;
-  #tickedAtMs = 0;
   #ticks = 0;
 
   constructor(
@@ -68,8 +72,7 @@ export class Probes {
 
   start(): void {
     this.#transport.handle(peerKinds.relayProbe, ({ body }) => this.#handleRelay(body));
-    this.#tickedAtMs = this.#nowMs;
-    this.#timer = this.#system.timers.every(this.#options.periodMs, () => this.#tick());
+    this.#timer = this.#system.timers.every(this.#options.periodMs, (lateMs) => this.#tick(lateMs));
   }
 
   stop(): void {
@@ -95,25 +98,23 @@ export class Probes {
   probe(peer: PeerId): void {
     if (this.#inFlight.has(peer) || peer === this.#options.self) return;
     this.#inFlight.add(peer);
-    const timeoutMs = probeTimeoutMs * this.#localHealth.factor;
-    const dueAtMs = this.#nowMs + timeoutMs;
-    this.#probeDirectly(peer, timeoutMs).listen(
+    this.#probeDirectly(peer, probeTimeoutMs * this.#localHealth.factor).listen(
       () => {
         this.#inFlight.delete(peer);
         this.#localHealth.adjust(-1);
       },
-      () => this.#probeIndirectly(peer, dueAtMs),
+      () => void this.#inFlight.delete(peer),
     );
   }
 
-  #tick(): void {
+  #tick(lateMs: number): void {
     const nowMs = this.#nowMs;
-    this.#localHealth.detectStall(this.#tickedAtMs + this.#options.periodMs, nowMs);
-    this.#tickedAtMs = nowMs;
+    this.#localHealth.detectStall(nowMs - lateMs, nowMs);
     this.#ticks += 1;
     if (this.#ticks % this.#localHealth.factor !== 0) return;
     const next = this.#nextTarget();
     if (next !== undefined) this.probe(next);
+    if (next !== undefined && this.#options.isDown(next)) this.probeIndirectly(next);
     const { ids } = this.#table;
     const chosen = ids[this.#system.random.below(ids.length)];
     if (chosen !== undefined && this.#table.get(chosen)?.state === 'down') this.probe(chosen);
@@ -155,11 +156,10 @@ export class Probes {
     return outcome;
   }
 
-  #probeIndirectly(peer: PeerId, dueAtMs: number): void {
-    if (this.#localHealth.detectStall(dueAtMs, this.#nowMs)) {
-      this.#inFlight.delete(peer);
-      return;
-    }
+  /** Asks other members whether they can reach a member that this node has marked down. */
+  probeIndirectly(peer: PeerId): void {
+    if (this.#relayed.has(peer)) return;
+    this.#relayed.add(peer);
     const timeoutMs = relayTimeoutMs * this.#localHealth.factor;
     const endsAtMs = this.#nowMs + timeoutMs;
     const relays = this.pick(maxRelays, peer);
@@ -167,10 +167,10 @@ export class Probes {
     const body = Buffer.from(peer, 'hex');
     const end = (): void => {
       if (pending > 0) return;
-      this.#inFlight.delete(peer);
+      this.#relayed.delete(peer);
       if (this.#localHealth.detectStall(endsAtMs, this.#nowMs)) return;
       this.#localHealth.adjust(missedReplies);
-      if (!isAlive) this.#options.onProbeFailed(peer);
+      if (!isAlive && this.#options.isDown(peer)) this.#options.onProbeFailed(peer);
     };
     end();
     for (const relay of relays) {

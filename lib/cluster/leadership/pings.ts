@@ -21,7 +21,7 @@
  *
  * There is one flush timestamp per database, so n is also the sender's number of databases.
  *
- * Add new fields at the end, where older members ignore them.
+ * Add new fields at the end, where older members ignore them, and to `stateVersion`.
  */
 
 import { ByteReader } from '../../base/byte-reader.ts';
@@ -76,6 +76,8 @@ export interface PeerAnnouncement {
 }
 
 const version = 3;
+/** A clock that moves by this much against the monotonic clock is a change of state. */
+const clockJumpMs = 100;
 
 export class Pings {
   readonly #replica: Replica;
@@ -84,6 +86,10 @@ export class Pings {
   #encoded: Buffer | undefined;
   #encodedTimestamps: FlushTimestamps | undefined;
   #encodedDatabases = 0;
+  #stateVersion = 0;
+  #state: readonly unknown[] = [];
+  /** The wall clock and ring time minus the monotonic time, when the state last changed. */
+  #clocks = { wallMs: 0, ringMs: 0 };
 
   constructor(replica: Replica, clock: RingClock, options: PingsOptions) {
     this.#replica = replica;
@@ -91,7 +97,47 @@ export class Pings {
     this.#options = options;
   }
 
+  /**
+   * Returns a number that increases when the payload changes, other than by the passing of time, new
+   * storage batches or new latency measurements.
+   */
+  stateVersion(): number {
+    const options = this.#options;
+    const { adopted, complete, reading, oldest } = options.trackers();
+    const { synced, isWiped } = options.disk();
+    const state = [
+      adopted,
+      complete,
+      reading,
+      oldest,
+      synced > 0,
+      isWiped,
+      this.#replica.flushed,
+      options.databases.current,
+      options.term(),
+      options.common(),
+      options.isDamaged(),
+      options.isDiskFull?.(),
+      options.holdsSloppyWrites?.(),
+      options.endpoint(),
+    ];
+    const nowMs = this.#clock.monotonicMs();
+    const wallMs = this.#clock.local.wallMs() - nowMs;
+    const ringMs = this.#clock.wallMs() - nowMs;
+    const hasJumped =
+      Math.abs(wallMs - this.#clocks.wallMs) > clockJumpMs ||
+      Math.abs(ringMs - this.#clocks.ringMs) > clockJumpMs;
+    if (hasJumped || state.some((value, index) => value !== this.#state[index])) {
+      this.#stateVersion += 1;
+      this.#state = state;
+      this.#clocks = { wallMs, ringMs };
+    }
+    return this.#stateVersion;
+  }
+
   body(): Buffer {
+    // A state that only this payload reports must be corrected, even if it ends before the next check.
+    this.stateVersion();
     const { flushed } = this.#replica;
     const databases = this.#options.databases.current;
     if (this.#encodedTimestamps !== flushed || this.#encodedDatabases !== databases) {

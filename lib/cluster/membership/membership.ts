@@ -1,6 +1,6 @@
 /**
- * Wires together the membership components of a running node: failure detection (`peer-health.ts`
- * for routing, `gossip.ts` for operators), layout change progress (`topology.ts`), agreement on new
+ * Wires together the membership components of a running node: failure detection (`peer-health.ts`)
+ * and the spreading of its findings (`gossip.ts`), layout change progress (`topology.ts`), agreement on new
  * layouts (`layout-consensus.ts`, `ring-changes.ts`), admission of new nodes (`join-admission.ts`) and the checks
  * that stop this node from serving (`serving-state.ts`).
  */
@@ -22,7 +22,7 @@ import { DiskRollbackDetector, type DiskState } from './disk-rollback-detector.t
 import { JoinAdmission } from './join-admission.ts';
 import { LayoutConsensus } from './layout-consensus.ts';
 import { LayoutExchange } from './layout-exchange.ts';
-import { PeerHealth } from './peer-health.ts';
+import { PeerHealth, type PeerHealthOptions } from './peer-health.ts';
 import type { JoinedRing } from './ring-bootstrap.ts';
 import { RingChanges } from './ring-changes.ts';
 import { nextBootEpoch, saveBootEpoch } from './ring-rows.ts';
@@ -35,11 +35,8 @@ export interface MembershipDeps {
   readonly transport: Transport;
 }
 
-export interface MembershipOptions {
-  /** How long a member may be unresponsive before it is marked down. */
-  readonly silenceMs: number;
-  /** Builds the body of an outgoing ping. */
-  ping(): Buffer;
+export interface MembershipOptions
+  extends Pick<PeerHealthOptions, 'silenceMs' | 'ping' | 'stateVersion' | 'expectsPings'> {
   /** Called for each incoming ping. The callback must decode it and call `applyPing`. */
   onPing(member: number, body: Buffer, sentAfterMs: number): void;
   numberOf(id: PeerId): number | undefined;
@@ -108,9 +105,7 @@ export class Membership {
     const isKnown = (id: PeerId): boolean => topology.isKnown(id);
     this.nonces = new BootNonces(transport, store.bootNonce);
     this.health = new PeerHealth(transport, system, {
-      silenceMs: options.silenceMs,
-      ping: () => options.ping(),
-      onPing: (member, body, sentAfterMs) => options.onPing(member, body, sentAfterMs),
+      ...options,
       onRefused: (reason) => this.#onPingRejected(decodeErrorCode(reason)),
     });
     this.exchange = new LayoutExchange(transport, system, topology);
@@ -124,6 +119,7 @@ export class Membership {
       onLayoutMismatch: (peer) => this.#fetchLayouts(peer),
       onChange: (entry, before) => this.#onGossipChange(entry, before),
       isMember: isKnown,
+      isDown: (id) => this.status(id) === 'down',
     });
     this.#consensus = new LayoutConsensus(store, transport, system, {
       self: topology.selfId,
@@ -166,15 +162,15 @@ export class Membership {
     transport.onDisconnected(onLost);
     this.health.onDown((_, id) => {
       onLost(id);
-      this.gossip.probeNow(id);
+      this.gossip.reportDown(id);
     });
-    this.health.watch(this.others());
+    this.health.setPeers(this.others());
     this.health.start();
     this.gossip.start();
     let before = topology.progress;
     topology.onChange(() => {
       this.#syncGossip();
-      this.health.watch(this.others());
+      this.health.setPeers(this.others());
       const now = topology.progress;
       if (isSameProgress(now, before)) return;
       before = now;
@@ -300,7 +296,10 @@ export class Membership {
       if (cloneNonces.includes(this.#deps.store.bootNonce)) this.#stopAsClone();
     } else if (entry.incarnation > 0) addresses.update(id, info);
     if (state === 'left') topology.purgeMember(id);
-    if (state !== before?.state) this.#options.onStateChange();
+    if (state === before?.state) return;
+    if (state === 'suspect' || state === 'down')
+      this.health.check(this.#options.numberOf(id) ?? -1);
+    this.#options.onStateChange();
   }
 
   /**

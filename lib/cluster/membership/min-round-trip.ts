@@ -8,25 +8,23 @@ interface Sample {
 }
 
 export class MinRoundTrip {
-  readonly #windowMs: number;
   /**
    * Samples in increasing order of duration. A new sample evicts all earlier ones that are at least
    * as long.
    */
   readonly #samples: Sample[] = [];
 
-  constructor(windowMs: number) {
-    this.#windowMs = windowMs;
-  }
-
   add(atMs: number, ms: number): void {
     while ((this.#samples.at(-1)?.ms ?? -1) >= ms) this.#samples.pop();
     this.#samples.push({ atMs, ms });
   }
 
-  /** Returns the minimum within the window, or undefined if it has no samples. */
-  minimum(nowMs: number): number | undefined {
-    while ((this.#samples[0]?.atMs ?? nowMs) < nowMs - this.#windowMs) this.#samples.shift();
-    return this.#samples[0]?.ms;
+  discardBefore(atMs: number): void {
+    while ((this.#samples[0]?.atMs ?? atMs) < atMs) this.#samples.shift();
+  }
+
+  /** Returns the minimum of the samples since `sinceMs`, or undefined if there are none. */
+  minimum(sinceMs: number): number | undefined {
+    return this.#samples.find(({ atMs }) => atMs >= sinceMs)?.ms;
   }
 }

@@ -21,7 +21,7 @@ export class PeerHealthCore {
   #status: PeerStatus = 'down';
   #received = 0;
   #silentTicks = 0;
-  /** Like `#silentTicks`, but also counts while no ping is outstanding. */
+  /** Like `#silentTicks`, but counts whenever the peer is watched, even without an outstanding ping. */
   #gapTicks = 0;
   #longestGapTicks = 0;
 
@@ -41,16 +41,27 @@ export class PeerHealthCore {
     return this.#gapTicks >= Math.max(this.#downTicks / 4, 1.5 * this.#longestGapTicks);
   }
 
+  /** True if the peer's health is in doubt until it answers a ping. */
+  get isInDoubt(): boolean {
+    return this.#status !== 'up' || this.#silentTicks > 0;
+  }
+
+  /** True if the last tick saw no traffic from a peer that was up and watched, or if it is down. */
+  get isQuiet(): boolean {
+    return this.#gapTicks > 0 || this.#status === 'down';
+  }
+
   /**
    * `received` is a counter that increases with any traffic from the peer. `isPingPending` is true
-   * if a ping has been outstanding since the last tick. A peer that `isBusy` has announced its silence.
+   * if a ping has been outstanding since the last tick. A peer that `isBusy` has announced its
+   * silence. Only a peer that `isWatched` is expected to send anything.
    */
-  tick(received: number, isPingPending: boolean, isBusy = false): void {
+  tick(received: number, isPingPending: boolean, isBusy = false, isWatched = true): void {
     const isHeard = isBusy || received !== this.#received;
     const gapTicks = isHeard ? this.#gapTicks : 0;
     this.#longestGapTicks = Math.max(this.#longestGapTicks * gapDecayPerTick, gapTicks);
     // An outage does not count as a gap.
-    this.#gapTicks = isHeard || this.#status === 'down' ? 0 : this.#gapTicks + 1;
+    this.#gapTicks = isHeard || !isWatched || this.#status === 'down' ? 0 : this.#gapTicks + 1;
     if (isHeard) {
       this.#received = received;
       this.#silentTicks = 0;

@@ -1,8 +1,13 @@
 /**
- * The local failure detector, which tracks peer liveness and latency for routing. Every peer is
- * pinged continuously. Pings and replies have the same payload, so both sides learn the same
- * information. Each node judges independently, and the result affects only routing, never ownership
- * (rule: ownership ignores liveness).
+ * The failure detector, which tracks the liveness and latency of peers. Routing and gossip both use
+ * it. Each node judges independently, and the result never affects ownership (rule: ownership
+ * ignores liveness). Any response counts as a heartbeat, so pings only fill the gaps:
+ *
+ *   routine   one peer every 100 ms, in turn, so the idle cost does not grow with the ring
+ *   watched   every 100 ms, if the peer is quiet and either requests depend on it or it is in doubt
+ *   news      every peer, when this node's state changes (rule: pushed state)
+ *
+ * Pings and replies have the same payload (leadership/pings.ts), so both sides learn the same.
  */
 
 import { peerErrorTexts } from '../../base/error-codes.ts';
@@ -19,6 +24,10 @@ export interface PeerHealthOptions {
   readonly silenceMs: number;
   /** Builds the body of an outgoing ping or ping reply. */
   ping(): Buffer;
+  /** Returns a number that increases whenever peers must learn of a change in that body. */
+  stateVersion(): number;
+  /** True if the member's release takes a pause in pings for a stall. */
+  expectsPings(member: number): boolean;
   /**
    * Handles the body of a member's ping or ping reply. `sentAfterMs` is a lower bound on its send
    * time, on the local clock. `body` is valid only during this tick.
@@ -30,8 +39,11 @@ export interface PeerHealthOptions {
 
 const pingPeriodMs = 100;
 const pingTimeoutMs = 1000;
-/** Weight of a new sample in the smoothed round-trip time. */
-const sampleWeight = 1 / 8;
+/** How long two nodes watch each other after a foreground request. */
+const watchAfterUseMs = 1000;
+/** A sample's weight in the smoothed round-trip time is its share of this period, within limits. */
+const smoothingMs = 800;
+const [minSampleWeight, maxSampleWeight] = [1 / 8, 1 / 2];
 /** Assumed round-trip time before the first sample. */
 const initialLatencyMs = 1;
 
@@ -40,9 +52,15 @@ interface Peer {
   readonly id: PeerId;
   readonly core: PeerHealthCore;
   latencyMs: number | undefined;
+  measuredAtMs: number;
   readonly shortest: MinRoundTrip;
   pingedAtMs: number;
   isPingPending: boolean;
+  /** The latest version of this node's state that the peer has acknowledged. */
+  stateVersion: number;
+  /** `PeerTraffic.foregroundCount` at the last tick. */
+  foregroundCount: number;
+  watchedUntilMs: number;
   /**
    * True if this node has answered a ping from the peer since the last disconnect, so the peer sees
    * it as up.
@@ -60,6 +78,11 @@ export class PeerHealth {
   readonly #upListeners: ((member: number) => void)[] = [];
   readonly #downListeners: ((member: number, id: PeerId) => void)[] = [];
   readonly #silentListeners: ((member: number) => void)[] = [];
+  /** The peers that the current round of routine pings has yet to reach, taken from the end. */
+  #round: Peer[] = [];
+  #ticks = 0;
+  #isRunning = false;
+  /** Undefined while there are no peers. */
   #timer: Timer | undefined;
   #tickedAtMs = Number.NEGATIVE_INFINITY;
 
@@ -72,7 +95,7 @@ export class PeerHealth {
   /**
    * Sets the peers to monitor, keyed by member number. A new peer is down until it answers a ping.
    */
-  watch(ids: ReadonlyMap<number, PeerId>): void {
+  setPeers(ids: ReadonlyMap<number, PeerId>): void {
     for (const [member, id] of ids) {
       if (this.#byId.has(id)) continue;
       const peer: Peer = {
@@ -80,26 +103,38 @@ export class PeerHealth {
         id,
         core: new PeerHealthCore(this.#options.silenceMs),
         latencyMs: undefined,
-        shortest: new MinRoundTrip(this.#options.silenceMs),
+        measuredAtMs: 0,
+        shortest: new MinRoundTrip(),
         pingedAtMs: Number.NEGATIVE_INFINITY,
         isPingPending: false,
+        stateVersion: -1,
+        foregroundCount: 0,
+        watchedUntilMs: 0,
         hasPinged: false,
       };
       this.#peers[member] = peer;
       this.#byId.set(id, peer);
-      if (this.#timer !== undefined) this.#ping(peer);
+      if (this.#isRunning) this.#ping(peer);
     }
     for (const { id, member } of [...this.#byId.values()]) {
       if (ids.has(member)) continue;
       this.#byId.delete(id);
       this.#peers[member] = undefined;
     }
+    this.#round = this.#round.filter(({ id }) => this.#byId.has(id));
+    this.#updateTimer();
   }
 
-  /** Pings all peers immediately, to propagate a state change. */
+  /** Pings all peers without waiting for the next tick, to propagate a state change. */
   pingAll(): void {
-    if (this.#timer === undefined) return;
+    if (!this.#isRunning) return;
     for (const peer of this.#byId.values()) this.#ping(peer, 'beside');
+  }
+
+  /** Watches a peer until it responds, because another node has lost contact with it. */
+  check(member: number): void {
+    const peer = this.#peers[member];
+    if (peer !== undefined && this.#isRunning) this.#ping(peer);
   }
 
   /**
@@ -107,7 +142,8 @@ export class PeerHealth {
    * everything else is ready.
    */
   start(): void {
-    if (this.#timer !== undefined) return;
+    if (this.#isRunning) return;
+    this.#isRunning = true;
     this.#transport.handle(peerKinds.ping, ({ from, body, ageMs }) => {
       const peer = this.#byId.get(from);
       if (peer === undefined) throw new RedisError(peerErrorTexts.notMember);
@@ -134,12 +170,22 @@ export class PeerHealth {
       const peer = this.#byId.get(id);
       if (peer !== undefined) this.#transition(peer, () => peer.core.onUnreachable());
     });
-    this.#timer = this.#system.timers.every(healthTickMs, () => this.#tick());
+    this.#updateTimer();
     for (const peer of this.#byId.values()) this.#ping(peer);
   }
 
   stop(): void {
-    this.#timer?.cancel();
+    this.#isRunning = false;
+    this.#updateTimer();
+  }
+
+  #updateTimer(): void {
+    if (this.#isRunning && this.#byId.size > 0) {
+      this.#timer ??= this.#system.timers.every(healthTickMs, () => this.#tick());
+    } else {
+      this.#timer?.cancel();
+      this.#timer = undefined;
+    }
   }
 
   status(member: number): PeerStatus {
@@ -167,21 +213,30 @@ export class PeerHealth {
 
   /** The shortest recent ping round trip to any member that is not down. */
   get nearestMs(): number | undefined {
-    const nowMs = this.#system.clock.monotonicMs();
+    return this.#nearestWithin(this.#roundTripWindowMs());
+  }
+
+  /**
+   * Like `nearestMs`, for comparison with the peers' reports. It covers the time that they take to
+   * arrive, so that a rise in all latencies does not show here first.
+   */
+  get settledNearestMs(): number | undefined {
+    return this.#nearestWithin(2 * this.#roundTripWindowMs());
+  }
+
+  /** At least two rounds of routine pings. */
+  #roundTripWindowMs(): number {
+    return Math.max(this.#options.silenceMs, 2 * this.#byId.size * pingPeriodMs);
+  }
+
+  #nearestWithin(windowMs: number): number | undefined {
+    const sinceMs = this.#system.clock.monotonicMs() - windowMs;
     let nearest: number | undefined;
     for (const { core, shortest } of this.#byId.values()) {
-      const ms = core.status === 'down' ? undefined : shortest.minimum(nowMs);
+      const ms = core.status === 'down' ? undefined : shortest.minimum(sinceMs);
       if (ms !== undefined && ms < (nearest ?? Number.POSITIVE_INFINITY)) nearest = ms;
     }
     return nearest;
-  }
-
-  /** Adds a request's round-trip time to the member's smoothed latency. */
-  observe(member: number, ms: number): void {
-    const peer = this.#peers[member];
-    if (peer === undefined) return;
-    const known = peer.latencyMs ?? ms;
-    peer.latencyMs = known + (ms - known) * sampleWeight;
   }
 
   /** Calls the listener when a member that was down comes up. */
@@ -198,15 +253,48 @@ export class PeerHealth {
     const nowMs = this.#system.clock.monotonicMs();
     if (nowMs - this.#tickedAtMs < healthTickMs / 2) return;
     this.#tickedAtMs = nowMs;
+    this.#ticks += 1;
+    const routine =
+      this.#ticks % (pingPeriodMs / healthTickMs) === 0 ? this.#nextInRound() : undefined;
+    const stateVersion = this.#options.stateVersion();
     for (const peer of this.#byId.values()) {
-      const received = this.#transport.receiveCount(peer.id);
-      const isBusy = this.#transport.busy.isBusy(peer.id, nowMs);
-      const wasSilent = peer.core.isSilent;
-      this.#transition(peer, () => peer.core.tick(received, peer.isPingPending, isBusy));
-      if (!wasSilent && peer.core.isSilent)
-        for (const listener of this.#silentListeners) listener(peer.member);
-      if (nowMs - peer.pingedAtMs >= pingPeriodMs) this.#ping(peer);
+      const isWatched = this.#observe(peer, nowMs);
+      const isDue =
+        peer === routine || peer.stateVersion < stateVersion || (isWatched && peer.core.isQuiet);
+      if (isDue && nowMs - peer.pingedAtMs > pingPeriodMs - healthTickMs / 2) this.#ping(peer);
     }
+  }
+
+  /** Applies the peer's traffic since the last tick, and returns true if the peer is watched. */
+  #observe(peer: Peer, nowMs: number): boolean {
+    const { core, id } = peer;
+    const traffic = this.#transport.traffic(id);
+    if (traffic.foregroundCount !== peer.foregroundCount) {
+      peer.foregroundCount = traffic.foregroundCount;
+      peer.watchedUntilMs = Math.max(peer.watchedUntilMs, nowMs + watchAfterUseMs);
+    }
+    const isWatched = traffic.hasPendingCalls || this.#isWatched(peer, nowMs);
+    const isBusy = this.#transport.busy.isBusy(id, nowMs);
+    const { isSilent: wasSilent, status } = core;
+    core.tick(traffic.receiveCount, peer.isPingPending, isBusy, isWatched);
+    this.#notify(peer, status);
+    if (!wasSilent && core.isSilent)
+      for (const listener of this.#silentListeners) listener(peer.member);
+    return isWatched;
+  }
+
+  #isWatched({ core, member, watchedUntilMs }: Peer, nowMs: number): boolean {
+    return nowMs < watchedUntilMs || core.isInDoubt || this.#options.expectsPings(member);
+  }
+
+  /** The first round starts at a random peer, so that the nodes do not all ping the same one. */
+  #nextInRound(): Peer | undefined {
+    if (this.#round.length === 0) {
+      this.#round = [...this.#byId.values()];
+      if (this.#ticks === pingPeriodMs / healthTickMs)
+        this.#round.length = 1 + this.#system.random.below(this.#round.length);
+    }
+    return this.#round.pop();
   }
 
   /** Pings the peer unless a ping is already outstanding. `force` sends one regardless. */
@@ -217,12 +305,15 @@ export class PeerHealth {
     peer.pingedAtMs = sentAtMs;
     peer.isPingPending = true;
     const ping = this.#options.ping();
+    const stateVersion = this.#options.stateVersion();
+    // The peer can tell a change of this node's clock from a delay only if it knows the ping's age.
+    if (peer.stateVersion < stateVersion) this.#transport.refreshToken(peer.id);
     this.#transport.call(peer.id, peerKinds.ping, ping, pingTimeoutMs).listen(
       (body) => {
         peer.isPingPending = false;
-        const nowMs = this.#system.clock.monotonicMs();
-        this.observe(peer.member, nowMs - sentAtMs);
-        peer.shortest.add(nowMs, nowMs - sentAtMs);
+        if (this.#byId.get(peer.id) !== peer) return;
+        peer.stateVersion = Math.max(peer.stateVersion, stateVersion);
+        this.#addRoundTrip(peer, sentAtMs);
         this.#options.onPing(peer.member, body, sentAtMs);
         this.#transition(peer, () => peer.core.onPingReply());
       },
@@ -234,14 +325,32 @@ export class PeerHealth {
     );
   }
 
-  /** Applies a state transition, and notifies the listeners if the peer went down or came up. */
+  #addRoundTrip(peer: Peer, sentAtMs: number): void {
+    const nowMs = this.#system.clock.monotonicMs();
+    const ms = nowMs - sentAtMs;
+    const share = (nowMs - peer.measuredAtMs) / smoothingMs;
+    const weight = Math.min(Math.max(share, minSampleWeight), maxSampleWeight);
+    const known = peer.latencyMs ?? ms;
+    peer.latencyMs = known + (ms - known) * weight;
+    peer.measuredAtMs = nowMs;
+    peer.shortest.add(nowMs, ms);
+    peer.shortest.discardBefore(nowMs - 2 * this.#roundTripWindowMs());
+  }
+
   #transition(peer: Peer, apply: () => void): void {
     const before = peer.core.status;
     apply();
+    this.#notify(peer, before);
+  }
+
+  /** Notifies the listeners if the peer went down or came up. */
+  #notify(peer: Peer, before: PeerStatus): void {
     const now = peer.core.status;
     if (before !== 'down' && now === 'down')
       for (const listener of this.#downListeners) listener(peer.member, peer.id);
-    if (before === 'down' && now !== 'down')
-      for (const listener of this.#upListeners) listener(peer.member);
+    if (before !== 'down' || now === 'down') return;
+    // A node that starts needs precise readings of its peers' clocks, which take several pings.
+    peer.watchedUntilMs = this.#system.clock.monotonicMs() + this.#options.silenceMs;
+    for (const listener of this.#upListeners) listener(peer.member);
   }
 }

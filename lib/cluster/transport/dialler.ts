@@ -5,6 +5,9 @@
  *   ready -> dialling       a stable link broke; calls are queued for the new one
  *   ready -> resting        another address reaches the same peer; `start` dials again
  *
+ * A request's age is measured from the clock token that it echoes, so it looks old if the link has
+ * been idle. `refreshToken` therefore pings the peer and holds back all calls until it responds.
+ *
  * When either side's secrets or certificates change, the link is renewed (rule: link renewal):
  *
  *   1. The dialler opens and authenticates a second link.
@@ -16,7 +19,14 @@
 import { emptyBytes, readU32 } from '../../base/bytes.ts';
 import { Deferred } from '../../base/maybe-promise.ts';
 import type { Timer } from '../../base/runtime/interfaces.ts';
-import { maxBackoffMs, maxPendingCalls, minBackoffMs, pingAfterMs, redialMs } from './limits.ts';
+import {
+  maxBackoffMs,
+  maxPendingCalls,
+  maxTokenAgeMs,
+  minBackoffMs,
+  pingAfterMs,
+  redialMs,
+} from './limits.ts';
 import {
   frameHeaderBytes,
   heartbeatId,
@@ -77,6 +87,11 @@ export class Dialler implements LinkOwner {
   /** Calls queued during an immediate reconnect. Undefined at all other times. */
   #unsent: UnsentCalls | undefined;
   #redialTimeout: Timer | undefined;
+  /** Calls that are waiting for a new clock token. */
+  #held: UnsentCalls | undefined;
+  #receivedAtMs = 0;
+  /** The link's `silentMs` when the oldest request without any response was sent. */
+  #askedAtSilentMs: number | undefined;
   #isPinged = false;
 
   constructor(deps: DiallerDeps, address: PeerAddress) {
@@ -97,6 +112,10 @@ export class Dialler implements LinkOwner {
 
   get isSuspended(): boolean {
     return this.#state === 'resting';
+  }
+
+  get hasPendingCalls(): boolean {
+    return this.#calls.count > 0 || this.#held !== undefined;
   }
 
   /** The authenticated link, if there is one. */
@@ -165,6 +184,7 @@ export class Dialler implements LinkOwner {
     if (link === undefined || this.#state !== 'ready') {
       return this.#unsent?.add(kind, body, deadlineAtMs, onPart) ?? failedPeerCall('unreachable');
     }
+    if (this.#held !== undefined) return this.#held.add(kind, body, deadlineAtMs, onPart);
     if (this.#calls.count >= maxPendingCalls || link.isBacklogged) {
       return failedPeerCall('overloaded');
     }
@@ -173,30 +193,56 @@ export class Dialler implements LinkOwner {
     }
     const reply = this.#calls.add(deadlineAtMs, onPart);
     link.send(kind, this.#calls.lastId, link.token, body);
+    this.#askedAtSilentMs ??= link.silentMs;
     return reply;
+  }
+
+  /** Holds back further calls until the peer has sent a new clock token, unless the last is recent. */
+  refreshToken(nowMs: number): void {
+    if (nowMs - this.#receivedAtMs <= maxTokenAgeMs || this.#held !== undefined) return;
+    const { link } = this;
+    if (link === undefined) return;
+    this.#held = new UnsentCalls(this.#deps.context.system.clock);
+    this.#ping(link);
+  }
+
+  #ping(link: PeerLink): void {
+    this.#isPinged = true;
+    this.#askedAtSilentMs ??= link.silentMs;
+    link.send(pingKind, pingId, link.token, emptyBytes);
+  }
+
+  /** Sends queued calls with a token that includes their wait (see `PeerRequest.ageMs`). */
+  #sendQueued(link: PeerLink, queued: UnsentCalls): void {
+    const { token } = link;
+    link.token = Math.max(0, token - Math.ceil(queued.waitedMs));
+    link.endFrame();
+    queued.send((kind, body, deadlineAtMs, onPart) => this.call(kind, body, deadlineAtMs, onPart));
+    link.token = token;
   }
 
   /** Times out the overdue calls and returns the earliest remaining deadline. */
   expire(nowMs: number): number {
-    const unsentAtMs = this.#unsent?.expire(nowMs) ?? Number.POSITIVE_INFINITY;
-    return Math.min(this.#calls.expire(nowMs), unsentAtMs);
+    const sentAtMs = this.#calls.expire(nowMs);
+    const queued = this.#unsent ?? this.#held;
+    return Math.min(sentAtMs, queued?.expire(nowMs) ?? Number.POSITIVE_INFINITY);
   }
 
   /**
-   * Called every `keepaliveIntervalMs`. Pings an idle peer, and closes the link if it does not
-   * respond.
+   * Called every `keepaliveIntervalMs`. Pings a peer that has been idle for `idleMs` or is slow to
+   * respond, and closes the link if that has no effect.
    */
-  keepalive(nowMs: number): void {
-    const link = this.#link;
-    if (link === undefined || this.#state !== 'ready') return;
+  keepalive(nowMs: number, idleMs: number): void {
+    const { link } = this;
+    if (link === undefined) return;
     link.keepalive(nowMs);
     if (link.isStale) this.renew();
-    if (link.silentMs >= this.#deps.context.silenceMs) link.end('the peer is not responding');
-    else if (link.silentMs < pingAfterMs) this.#isPinged = false;
-    else if (!this.#isPinged) {
-      this.#isPinged = true;
-      link.send(pingKind, pingId, link.token, emptyBytes);
-    }
+    const { silentMs } = link;
+    if (silentMs < (this.#askedAtSilentMs ?? 0)) this.#askedAtSilentMs = silentMs;
+    const unansweredMs = silentMs - (this.#askedAtSilentMs ?? silentMs);
+    if (unansweredMs >= this.#deps.context.silenceMs) link.end('the peer is not responding');
+    else if (!this.#isPinged && (unansweredMs >= pingAfterMs || silentMs >= idleMs))
+      this.#ping(link);
   }
 
   onReady(): void {
@@ -208,25 +254,31 @@ export class Dialler implements LinkOwner {
     this.#peerId = peerId;
     this.#backoffMs = minBackoffMs;
     this.#readyAtMs = this.#deps.context.system.clock.monotonicMs();
-    this.#isPinged = false;
-    // The age of a queued request must include its wait (see `PeerRequest.ageMs`).
-    if (unsent !== undefined && this.#link !== undefined)
-      this.#link.token = Math.max(
-        0,
-        this.#link.token - Math.ceil(this.#readyAtMs - unsent.sinceMs),
-      );
+    this.#markResponse();
     this.#deps.onReady(this);
-    unsent?.send((kind, body, deadlineAtMs, onPart) => this.call(kind, body, deadlineAtMs, onPart));
+    if (unsent === undefined) return;
+    if (this.link === undefined) unsent.drop();
+    else this.#sendQueued(this.link, unsent);
   }
 
   onReceived(): void {
+    this.#markResponse();
     this.#deps.onReceived(this.#peerId);
+  }
+
+  #markResponse(): void {
+    this.#receivedAtMs = this.#deps.context.system.clock.monotonicMs();
+    this.#askedAtSilentMs = undefined;
+    this.#isPinged = false;
   }
 
   onMessage({ kind, requestId, token, body }: PeerMessage): void {
     const link = this.#link;
     if (link === undefined) return;
     link.token = token;
+    const held = this.#held;
+    this.#held = undefined;
+    if (held !== undefined) this.#sendQueued(link, held);
     if (kind === replyKinds.ok && requestId === heartbeatId) this.#onHeartbeat(body);
     else if (kind === replyKinds.ok) this.#calls.resolve(requestId, body);
     else if (kind === replyKinds.part) this.#calls.deliverPart(requestId, body);
@@ -265,7 +317,7 @@ export class Dialler implements LinkOwner {
   /** Reconnects immediately, because a broken link does not mean that the peer is down. */
   #dialAgain(): void {
     const { clock, timers } = this.#deps.context.system;
-    this.#unsent = new UnsentCalls(clock.monotonicMs());
+    this.#unsent = new UnsentCalls(clock);
     this.#redialTimeout = timers.after(redialMs, () => this.#giveUpRedial());
     this.#onLinkLost();
     if (this.#state === 'waiting') this.#dial();
@@ -313,8 +365,11 @@ export class Dialler implements LinkOwner {
 
   #onLinkLost(): void {
     this.#deps.context.busy.removePeer(this.#peerId);
+    const held = this.#held;
+    this.#held = undefined;
     this.#deps.onLost(this);
     this.#calls.failAll();
+    held?.drop();
   }
 }
 

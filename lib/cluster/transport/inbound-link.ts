@@ -144,7 +144,8 @@ export class InboundLink implements LinkOwner {
     const from = this.#link?.peerId ?? '';
     const fromHost = this.#link?.remoteHost ?? '';
     const { ms, endedAtMs } = this.#lastGap;
-    const delayedMs = token < endedAtMs ? ms : undefined;
+    // The peer may have had nothing to send for most of the gap.
+    const delayedMs = token < endedAtMs ? Math.min(ms, ageMs) : undefined;
     const sendPart = (part: Buffer): void => this.#ok(requestId, part, replyKinds.part);
     this.#inFlightCount += 1;
     runWithCallbacks(

@@ -14,18 +14,26 @@ export const refusalLingerMs = 1000;
 /** Maximum number of unauthenticated inbound links. A further one closes the oldest. */
 export const maxUnauthenticatedLinks = 1024;
 
-/**
- * Shortest gap in traffic that counts as a stall. Members ping more often than this, so shorter
- * gaps are normal.
- */
+/** Shortest gap in a peer's requests that may be a stall. */
 export const minTrafficGapMs = 250;
+/** A request whose age matters waits for a new clock token if the latest one is older than this. */
+export const maxTokenAgeMs = 300;
 /** Interval at which links are checked for inactivity. */
 export const keepaliveIntervalMs = 500;
-/** An outbound link is pinged after receiving nothing for this long. */
+/** An outbound link is pinged once a request has had no response of any kind for this long. */
 export const pingAfterMs = 2000;
+
 /**
- * A link that receives nothing for this long is assumed to be half-open and is closed, so that its
- * calls do not wait forever. A longer `peer-silence-ms` extends this timeout.
+ * Returns how long an outbound link may be idle before it is pinged. That is longer than the failure
+ * detector takes to ping every peer, but short enough to keep the link's clock token valid.
+ */
+export function maxIdleMs(links: number): number {
+  return Math.min(Math.max(pingAfterMs, 200 * links), maxRequestAgeMs / 3);
+}
+
+/**
+ * A link on which nothing responds for this long is assumed to be half-open and is closed, so that
+ * its calls do not wait forever. A longer `peer-silence-ms` extends this timeout.
  */
 export const minLinkTimeoutMs = 5000;
 

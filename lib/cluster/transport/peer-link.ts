@@ -63,7 +63,7 @@ export interface LinkContext {
   readonly system: System;
   readonly logLimiter: PeerLogLimiter;
   readonly maxFrameBytes: number;
-  /** A link that receives nothing for this long is closed. */
+  /** An outbound link on which nothing responds for this long is closed. */
   readonly silenceMs: number;
   /** Replaced by a new object whenever a secret or certificate changes. */
   security: PeerSecurity;
@@ -183,6 +183,11 @@ export class PeerLink implements SocketEvents {
     sent.messages += 1;
     if (!this.#writer.isFrameOpen) sent.frames += 1;
     this.#writer.write(kind, requestId, token, body);
+  }
+
+  /** Lets the next message carry its own token. */
+  endFrame(): void {
+    this.#writer.endFrame();
   }
 
   /** Sends a message at once, even during a takeover. */

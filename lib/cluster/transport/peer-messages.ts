@@ -19,16 +19,22 @@ export type PeerAccess = 'open' | 'member' | 'replica' | 'read' | 'keep' | 'coor
 export interface PeerMessageType {
   readonly kind: number;
   readonly access: PeerAccess;
-  /** True if clients or leadership depend on the two nodes, which then monitor each other closely. */
+  /** True if clients depend on the two nodes, which then monitor each other closely. */
   readonly isForeground: boolean;
+  /** True if the handler needs a precise `PeerRequest.ageMs`. */
+  readonly isTimed: boolean;
 }
 
 function foreground(kind: number, access: PeerAccess): PeerMessageType {
-  return { kind, access, isForeground: true };
+  return { kind, access, isForeground: true, isTimed: false };
+}
+
+function timed(kind: number, access: PeerAccess): PeerMessageType {
+  return { kind, access, isForeground: true, isTimed: true };
 }
 
 function background(kind: number, access: PeerAccess): PeerMessageType {
-  return { kind, access, isForeground: false };
+  return { kind, access, isForeground: false, isTimed: false };
 }
 
 export const peerMessages = {
@@ -58,18 +64,18 @@ export const peerMessages = {
   // Leadership
 
   /** The sender is acquiring leadership. The reply confirms that no substitute has writes in flight. */
-  acquireLeadership: foreground(24, 'open'),
+  acquireLeadership: background(24, 'open'),
   /** The sender has stepped down as coordinator. */
-  stepDown: foreground(25, 'open'),
+  stepDown: background(25, 'open'),
   /** The sender is shutting down. The reply confirms that no requests to it are outstanding. */
-  shutdown: foreground(28, 'open'),
+  shutdown: background(28, 'open'),
   /** The sender has lost a member. The reply confirms that the member's last messages have arrived. */
   peerLost: background(29, 'open'),
 
   // Writes
 
   /** Client requests for the receiver to execute (forward-messages.ts). */
-  forward: foreground(80, 'coordinate'),
+  forward: timed(80, 'coordinate'),
   /** Executed transactions for the receiver to store (commit-messages.ts). */
   commit: foreground(82, 'keep'),
   /** Merges one record into the receiver's replica. */
@@ -83,7 +89,7 @@ export const peerMessages = {
   /** Flushes databases up to a timestamp. */
   flush: foreground(18, 'keep'),
   /** A request to an acceptor (ordered-messages.ts). Its operation determines any further check. */
-  consensus: foreground(85, 'replica'),
+  consensus: timed(85, 'replica'),
   /** Asks whether the receiver hears another member (failover.ts). */
   hears: foreground(86, 'open'),
 
@@ -202,8 +208,9 @@ export const peerKinds = Object.fromEntries(
   Object.entries(peerMessages).map(([name, { kind }]) => [name, kind]),
 ) as { readonly [Name in PeerMessageName]: number };
 
-const typesByKind = new Map(Object.values(peerMessages).map((type) => [type.kind, type]));
+const typesByKind: (PeerMessageType | undefined)[] = [];
+for (const type of Object.values(peerMessages)) typesByKind[type.kind] = type;
 
 export function peerMessageOf(kind: number): PeerMessageType | undefined {
-  return typesByKind.get(kind);
+  return typesByKind[kind];
 }

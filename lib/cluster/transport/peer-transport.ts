@@ -25,6 +25,7 @@ import { InboundLink, type InboundLinkDeps } from './inbound-link.ts';
 import {
   deadlineStepMs,
   keepaliveIntervalMs,
+  maxIdleMs,
   maxUnauthenticatedLinks,
   minLinkTimeoutMs,
 } from './limits.ts';
@@ -35,16 +36,18 @@ import { peerMessageOf } from './peer-messages.ts';
 import { advertiseProtocol, maxPeerProtocol, minPeerProtocol } from './peer-protocol.ts';
 import type { PeerSecurity } from './peer-security.ts';
 import type { Listener, Socket, SocketEvents, Sockets } from './sockets.ts';
-import type {
-  LinkCounts,
-  OutdatedPeerListener,
-  PartListener,
-  PeerAddress,
-  PeerGuard,
-  PeerId,
-  PeerRequestHandler,
-  SentCounts,
-  Transport,
+import {
+  type LinkCounts,
+  noTraffic,
+  type OutdatedPeerListener,
+  type PartListener,
+  type PeerAddress,
+  type PeerGuard,
+  type PeerId,
+  type PeerRequestHandler,
+  type PeerTraffic,
+  type SentCounts,
+  type Transport,
 } from './transport.ts';
 
 export interface PeerTransportOptions extends PeerSecurity {
@@ -59,12 +62,17 @@ export interface PeerTransportOptions extends PeerSecurity {
   readonly silenceMs?: number;
 }
 
-interface Peer {
+class Peer implements PeerTraffic {
   /** The dialler with a ready link to this peer; undefined if there is none. */
   dialler: Dialler | undefined;
   /** The dialler that is reconnecting after a lost link. Calls are queued on it meanwhile. */
   redialling: Dialler | undefined;
-  receiveCount: number;
+  receiveCount = 0;
+  foregroundCount = 0;
+
+  get hasPendingCalls(): boolean {
+    return this.dialler?.hasPendingCalls === true;
+  }
 }
 
 export class PeerTransport implements Transport {
@@ -217,8 +225,10 @@ export class PeerTransport implements Transport {
   handle(kind: number, handler: PeerRequestHandler): void {
     assert(kind >= 1 && kind <= maxRequestKind, 'a request kind must be in 1..200');
     assert(this.#handlers[kind] === undefined, 'a request kind must have only one handler');
-    const access = peerMessageOf(kind)?.access ?? 'open';
+    const { access = 'open', isForeground = false } = peerMessageOf(kind) ?? {};
     this.#handlers[kind] = (request) => {
+      const peer = isForeground ? this.#peers.get(request.from) : undefined;
+      if (peer !== undefined) peer.foregroundCount += 1;
       if (access !== 'open') this.#guard?.(request.from, access);
       return handler(request);
     };
@@ -255,20 +265,24 @@ export class PeerTransport implements Transport {
     onPart?: PartListener,
   ): Deferred<Buffer> {
     assert(kind >= 1 && kind <= maxRequestKind, 'a request kind must be in 1..200');
-    const dialler = this.#diallerOf(peer);
-    if (dialler === undefined) return failedPeerCall('unreachable');
+    const known = this.#peers.get(peer);
+    const dialler = known?.dialler ?? known?.redialling;
+    if (known === undefined || dialler === undefined) return failedPeerCall('unreachable');
     const nowMs = this.#system.clock.monotonicMs();
+    const type = peerMessageOf(kind);
+    if (type?.isForeground === true) known.foregroundCount += 1;
+    if (type?.isTimed === true) dialler.refreshToken(nowMs);
     this.#deadlines.add(nowMs + timeoutMs, nowMs);
     return dialler.call(kind, body, nowMs + timeoutMs, onPart);
   }
 
   failPendingCalls(peer: PeerId): void {
-    this.#diallerOf(peer)?.expire(Number.POSITIVE_INFINITY);
+    const known = this.#peers.get(peer);
+    (known?.dialler ?? known?.redialling)?.expire(Number.POSITIVE_INFINITY);
   }
 
-  #diallerOf(peer: PeerId): Dialler | undefined {
-    const known = this.#peers.get(peer);
-    return known?.dialler ?? known?.redialling;
+  refreshToken(peer: PeerId): void {
+    this.#peers.get(peer)?.dialler?.refreshToken(this.#system.clock.monotonicMs());
   }
 
   isConnected(peer: PeerId): boolean {
@@ -304,8 +318,8 @@ export class PeerTransport implements Transport {
     for (const inbound of this.#inbound) inbound.sendHeartbeat(body);
   }
 
-  receiveCount(peer: PeerId): number {
-    return this.#peers.get(peer)?.receiveCount ?? 0;
+  traffic(peer: PeerId): PeerTraffic {
+    return this.#peers.get(peer) ?? noTraffic;
   }
 
   onConnected(listener: (peer: PeerId, address: PeerAddress) => void): void {
@@ -372,11 +386,7 @@ export class PeerTransport implements Transport {
       for (const listener of this.#ownAddressListeners) listener(address);
       return;
     }
-    const peer = this.#peers.get(peerId) ?? {
-      dialler: undefined,
-      redialling: undefined,
-      receiveCount: 0,
-    };
+    const peer = this.#peers.get(peerId) ?? new Peer();
     const before = peer.dialler;
     if (peer.redialling === dialler) peer.redialling = undefined;
     peer.dialler = dialler;
@@ -428,7 +438,8 @@ export class PeerTransport implements Transport {
 
   #keepalive(): void {
     const nowMs = this.#system.clock.monotonicMs();
-    for (const dialler of this.#diallers.values()) dialler.keepalive(nowMs);
+    const idleMs = maxIdleMs(this.#diallers.size);
+    for (const dialler of this.#diallers.values()) dialler.keepalive(nowMs, idleMs);
     for (const inbound of this.#inbound) inbound.keepalive(nowMs);
   }
 

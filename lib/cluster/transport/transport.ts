@@ -106,12 +106,13 @@ export interface PeerRequest {
   /**
    * An upper bound on the request's age, measured on this node's monotonic clock: every reply gives
    * the peer a reading of that clock, and every request echoes the latest one. Requests older than
-   * 60 s are rejected before they reach a handler (rule: maximum message age).
+   * 60 s are rejected before they reach a handler (rule: maximum message age). The bound is within
+   * 300 ms for timed messages (peer-messages.ts), and otherwise includes the link's idle time.
    */
   readonly ageMs: number;
   /**
-   * Length of the gap in traffic that may have delayed this request, if there was one. During that
-   * gap the peer may have marked this node down and retried elsewhere.
+   * How long a gap in traffic may have delayed this request, if there was one. During that gap the
+   * peer may have marked this node down and retried elsewhere.
    */
   readonly delayedMs?: number | undefined;
   /**
@@ -141,6 +142,22 @@ export interface SentCounts {
   frames: number;
   messages: number;
 }
+
+/** What the failure detector observes of one peer. */
+export interface PeerTraffic {
+  /** Increases whenever data arrives on the outbound link to the peer. */
+  readonly receiveCount: number;
+  /** Counts the foreground requests in both directions (peer-messages.ts). */
+  readonly foregroundCount: number;
+  /** True if this node is waiting for a reply from the peer. */
+  readonly hasPendingCalls: boolean;
+}
+
+export const noTraffic: PeerTraffic = {
+  receiveCount: 0,
+  foregroundCount: 0,
+  hasPendingCalls: false,
+};
 
 /** Numbers of authenticated links, inbound and outbound. */
 export interface LinkCounts {
@@ -207,8 +224,10 @@ export interface Transport {
   sendHeartbeat(): void;
   /** Tells all peers immediately that this node may be silent for `busyMs`. Does nothing for 0. */
   announceBusy(busyMs: number): void;
-  /** Returns a counter that increases whenever data arrives on the outbound link to the peer. */
-  receiveCount(peer: PeerId): number;
+  /** The result is valid only during the current tick. */
+  traffic(peer: PeerId): PeerTraffic;
+  /** Makes the age of the next requests to the peer precise, which may delay them by a round trip. */
+  refreshToken(peer: PeerId): void;
 
   /**
    * These listeners run synchronously when an outbound link becomes ready or is lost. A lost link

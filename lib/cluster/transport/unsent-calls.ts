@@ -1,26 +1,34 @@
 /**
- * Queues the calls made while a broken link is reconnecting, and sends them once it is ready. A
- * call that fails in this queue has definitely not reached the peer.
+ * Queues calls while a link is reconnecting or waiting for a new clock token. A call that fails in
+ * this queue has definitely not reached the peer.
  */
+
 import { Deferred } from '../../base/maybe-promise.ts';
+import type { Clock } from '../../base/runtime/interfaces.ts';
 import { maxPendingCalls } from './limits.ts';
 import { type PartListener, PeerError, type PeerErrorCode } from './transport.ts';
 
 interface UnsentCall {
   readonly kind: number;
   readonly body: Buffer;
+  readonly queuedAtMs: number;
   readonly deadlineAtMs: number;
   readonly onPart: PartListener | undefined;
   readonly reply: Deferred<Buffer>;
 }
 
 export class UnsentCalls {
-  /** The monotonic time at which the link broke. */
-  readonly sinceMs: number;
+  readonly #clock: Pick<Clock, 'monotonicMs'>;
   #calls: UnsentCall[] = [];
 
-  constructor(sinceMs: number) {
-    this.sinceMs = sinceMs;
+  constructor(clock: Pick<Clock, 'monotonicMs'>) {
+    this.#clock = clock;
+  }
+
+  /** How long the oldest call has waited. */
+  get waitedMs(): number {
+    const [oldest] = this.#calls;
+    return oldest === undefined ? 0 : this.#clock.monotonicMs() - oldest.queuedAtMs;
   }
 
   add(
@@ -31,7 +39,8 @@ export class UnsentCalls {
   ): Deferred<Buffer> {
     const reply = new Deferred<Buffer>();
     if (this.#calls.length < maxPendingCalls) {
-      this.#calls.push({ kind, body, deadlineAtMs, onPart, reply });
+      const queuedAtMs = this.#clock.monotonicMs();
+      this.#calls.push({ kind, body, queuedAtMs, deadlineAtMs, onPart, reply });
     } else reply.reject(new PeerError('overloaded'));
     return reply;
   }

@@ -36,7 +36,6 @@ import type { CommandDeps } from '../core/deps.ts';
 import type { Dispatch } from '../core/dispatch.ts';
 import { Diagnostics } from '../diagnostics/diagnostics.ts';
 import { type CommandCounters, Statistics } from '../diagnostics/statistics.ts';
-import { withReplayCommands } from '../replicaof/stream-commands.ts';
 import { recordKeyUsage } from '../keyspace/key-usage.ts';
 import { commandPolicy } from '../keyspace/sloppy-commands.ts';
 import type { CommandMetadata } from '../metadata/command-metadata.ts';
@@ -54,12 +53,13 @@ import {
   unknownSubcommand,
   wrongArgumentCount,
 } from '../protocol/errors.ts';
+import { withReplayCommands } from '../replicaof/stream-commands.ts';
 import { FunctionCache } from '../script-cache/function-cache.ts';
 import { ScriptCache } from '../script-cache/script-cache.ts';
 import { isIndependentScript } from '../scripting/script-queue.ts';
 import { type CommandMetrics, collectCommandMetrics } from '../server/command-metrics.ts';
 import { ClientPause } from '../session/client-pause.ts';
-import { KeysInFlight, routeOf } from '../session/keys-in-flight.ts';
+import { KeysInFlight, orderingClassOf } from '../session/keys-in-flight.ts';
 import { isResp2Subscriber, type QueuedRequest, Session } from '../session/session.ts';
 import { parseCommandRenames } from '../settings/renames.ts';
 import { contextInTransaction } from '../transactions/atomic-handler.ts';
@@ -256,7 +256,7 @@ export class Dispatcher implements Dispatch {
   ): MaybePromise<Reply> {
     const keys = entry.keysOf(args);
     const isStrict = session.strict ?? this.#coordinator.quorum(session.db).strict;
-    const route = routeOf(entry, args, keys, this.#deps.cluster.routingVersion(), isStrict);
+    const route = orderingClassOf(entry, args, keys, this.#deps.cluster.routingVersion(), isStrict);
     session.inFlight ??= new KeysInFlight();
     const { inFlight } = session;
     const predecessors = inFlight.barrierFor(route, keys);

@@ -51,7 +51,7 @@ export function createSentinelDispatcher(
     connections,
     // Keeps CLIENT LIST and CLIENT KILL from reaching the data ports of other members.
     cluster: { ...deps.cluster, isMultiNode: false },
-    // A node that cannot serve data can still name one that does.
+    // Answer Sentinel queries even while this node refuses data commands.
     health: { ...deps.health, outage: () => undefined, refusal: () => undefined },
     server: { ...deps.server, mode: 'sentinel' },
   };

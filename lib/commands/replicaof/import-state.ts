@@ -61,7 +61,7 @@ export const defaultOptions: ImportOptions = {
 };
 
 /** Where to resume the stream. It exists only between a clean shutdown and the next start. */
-export interface Checkpoint {
+export interface ResumePoint {
   readonly replicationId: string;
   readonly offset: number;
   readonly db: number;
@@ -112,7 +112,8 @@ export interface SavedImport {
   readonly ring: string;
   readonly record: ImportRecord;
   readonly options: ImportOptions;
-  readonly checkpoint?: Checkpoint | undefined;
+  /** The field's name is part of the format. */
+  readonly checkpoint?: ResumePoint | undefined;
 }
 
 export interface ImportMessage {

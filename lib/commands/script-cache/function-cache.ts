@@ -14,10 +14,7 @@ import type { Clock } from '../../base/runtime/interfaces.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import { loadLibrary } from '../../redis/lua/function-library.ts';
 import type { FunctionLibrary } from '../../redis/lua/host.ts';
-import {
-  type Coordinator,
-  maxScanPageKeys,
-} from '../../replication/operations/coordinator.ts';
+import { type Coordinator, maxScanPageKeys } from '../../replication/operations/coordinator.ts';
 
 /**
  * The database that stores function libraries. Clients cannot select it unless `databases` is 256.
@@ -219,8 +216,8 @@ export async function scanLibraryNames(coordinator: Coordinator): Promise<readon
 
 export function compileLibraryWithTimeout(source: Buffer, clock: Clock): CompiledLibrary {
   const endAtMs = clock.monotonicMs() + loadTimeoutMs;
-  const checkpoint = (): void => {
+  const checkLimits = (): void => {
     if (clock.monotonicMs() > endAtMs) throw new RedisError(loadTimeoutError);
   };
-  return { source, library: loadLibrary(source, checkpoint) };
+  return { source, library: loadLibrary(source, checkLimits) };
 }

@@ -122,7 +122,7 @@ class ScriptExecution implements ScriptRun {
   #nextCheckAtMs: number;
   /** How long the script ran before the run became speculative. */
   #nonSpeculativeMs = 0;
-  #checkpointsLeft = 0;
+  #checksLeft = 0;
   #memory: ScriptMemoryMonitor | undefined;
   #loggedBytes = 0;
   #usesDiskReserve: boolean;
@@ -243,12 +243,12 @@ class ScriptExecution implements ScriptRun {
     return entry && checkSessionPermissions(session, entry, args) === undefined;
   }
 
-  checkpoint(): void {
+  checkLimits(): void {
     const { txn } = this.#call;
     // A speculative run works with guessed values and might never terminate. Allow it as many
-    // checkpoints as it passed before, so that each attempt discovers twice as many keys.
-    this.#checkpointsLeft += txn?.isSpeculative === true ? -1 : 1;
-    if (this.#checkpointsLeft < 0) throw notLoaded;
+    // limit checks as it passed before, so that each attempt discovers twice as many keys.
+    this.#checksLeft += txn?.isSpeculative === true ? -1 : 1;
+    if (this.#checksLeft < 0) throw notLoaded;
     txn?.heartbeat(Number.POSITIVE_INFINITY);
     if (this.#memoryWatch().isOverLimit()) throw new RedisError(memoryLimitError, 'aborted');
     this.#enforceTimeLimit();

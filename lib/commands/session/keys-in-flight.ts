@@ -20,7 +20,7 @@ import { slotOf } from '../../model/ring/slots.ts';
 import type { AccessPath } from '../metadata/command-metadata.ts';
 
 /** Commands with the same access path and routing version cannot overtake each other. */
-export interface CommandRoute {
+export interface OrderingClass {
   readonly path: AccessPath;
   /** See `ClusterDeps.routingVersion`. */
   readonly routingVersion: number;
@@ -35,13 +35,13 @@ interface RoutedCommand {
   pathOf(args: readonly Buffer[]): AccessPath;
 }
 
-export function routeOf(
+export function orderingClassOf(
   entry: RoutedCommand,
   args: readonly Buffer[],
   keys: readonly Buffer[],
   routingVersion: number,
   isStrict: boolean,
-): CommandRoute {
+): OrderingClass {
   const path = entry.isScript ? 'transaction' : entry.pathOf(args);
   // Concurrent quorum reads can ask different owners, so the later one can return the older value.
   if (path === 'read') return { path, routingVersion, isUnique: isStrict, isRead: true };
@@ -80,7 +80,7 @@ const minTransactionWeight = 12;
  */
 class InFlightGroup implements HashTableItem<InFlightGroup>, Listener<unknown> {
   readonly hash32: number;
-  readonly route: CommandRoute;
+  readonly route: OrderingClass;
   next: InFlightGroup | undefined;
   readonly #all: ChainedHashTable<InFlightGroup>;
   /** The barrier of the most recent command that had to wait. Cleared when that command starts. */
@@ -89,7 +89,7 @@ class InFlightGroup implements HashTableItem<InFlightGroup>, Listener<unknown> {
   #pendingCount = 0;
   #hasReads = false;
 
-  constructor(hash32: number, route: CommandRoute, all: ChainedHashTable<InFlightGroup>) {
+  constructor(hash32: number, route: OrderingClass, all: ChainedHashTable<InFlightGroup>) {
     this.hash32 = hash32;
     this.route = route;
     this.#all = all;
@@ -99,20 +99,20 @@ class InFlightGroup implements HashTableItem<InFlightGroup>, Listener<unknown> {
    * Returns the barrier that the next command on `route` must wait for, if any. Commands that share
    * a barrier start in the same tick, so they are routed identically.
    */
-  barrierFor(route: CommandRoute): Deferred<void> | undefined {
+  barrierFor(route: OrderingClass): Deferred<void> | undefined {
     if (this.admits(route)) return this.#barrier;
     this.#drained ??= new Deferred();
     return this.#drained;
   }
 
-  admits({ path, routingVersion, isUnique, isRead }: CommandRoute): boolean {
+  admits({ path, routingVersion, isUnique, isRead }: OrderingClass): boolean {
     if (isUnique === true || this.route.isUnique === true) return false;
     if (this.#hasReads && isRead !== true) return false;
     return path === this.route.path && routingVersion === this.route.routingVersion;
   }
 
   join(
-    route: CommandRoute,
+    route: OrderingClass,
     reply: PromiseLike<unknown>,
     barrier: Deferred<void> | undefined,
   ): void {
@@ -161,7 +161,7 @@ export class KeysInFlight {
    * Returns a barrier that resolves once a command can start without overtaking another, or
    * undefined if it can start now.
    */
-  barrierFor(route: CommandRoute, keys: readonly Buffer[]): Deferred<void> | undefined {
+  barrierFor(route: OrderingClass, keys: readonly Buffer[]): Deferred<void> | undefined {
     if (this.isEmpty) return undefined;
     let first: Deferred<void> | undefined;
     let others: Set<Deferred<void>> | undefined;
@@ -180,7 +180,7 @@ export class KeysInFlight {
 
   /** Tracks a command until its reply is ready. `barrier` is the result of `barrierFor`. */
   add(
-    route: CommandRoute,
+    route: OrderingClass,
     keys: readonly Buffer[],
     reply: PromiseLike<unknown>,
     barrier: Deferred<void> | undefined,
@@ -212,7 +212,7 @@ export class KeysInFlight {
 
   #startGroup(
     hash32: number,
-    route: CommandRoute,
+    route: OrderingClass,
     before: InFlightGroup | undefined,
   ): InFlightGroup {
     const group = new InFlightGroup(hash32, route, this.#groups);

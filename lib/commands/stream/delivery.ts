@@ -5,7 +5,7 @@ import { nullArray, type Reply } from '../../redis/resp/reply.ts';
 import type { ConsumerGroup } from './consumer-group.ts';
 import { type DeliveryHistory, type WriterRange, withDelivered } from './delivery-history.ts';
 import { advanceGroupState } from './group-lag.ts';
-import { findLateEntries, setCheckpoint, withRecountedReads } from './late-entries.ts';
+import { findLateEntries, setScanMark, withRecountedReads } from './late-entries.ts';
 import { type Stream, type StreamEntry, toStreamEntry } from './stream.ts';
 import {
   decodeEntryOrigin,
@@ -78,7 +78,7 @@ export function deliverNewEntries(
   const history = historyAfter(before, elements, self);
   if (history !== undefined) {
     state = { lastId: state.lastId, entriesRead: state.entriesRead, history };
-    if (!hasMoreLate) setCheckpoint(stream, group.name, history, state.lastId);
+    if (!hasMoreLate) setScanMark(stream, group.name, history, state.lastId);
   }
   group.state = state;
   if (noAck) return found;

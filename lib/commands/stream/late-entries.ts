@@ -14,16 +14,16 @@ import { minStreamId, previousStreamId, type StreamId } from './stream-id.ts';
 
 /**
  * No cached entry up to `id` is missing from `history`. This holds even if that history is rolled
- * back or replaced, so checkpoints need no undo.
+ * back or replaced, so marks need no undo.
  */
-interface Checkpoint {
+interface ScanMark {
   readonly history: DeliveryHistory;
   id: StreamId;
 }
 
-class Checkpoints {
-  readonly byGroup = new Map<string, Checkpoint>();
-  /** An upper bound on the checkpoints, so that an append need not visit each group. */
+class ScanMarks {
+  readonly byGroup = new Map<string, ScanMark>();
+  /** An upper bound on the marks, so that an append need not visit each group. */
   highestId = minStreamId;
 
   rewindFor({ name, value }: Element): void {
@@ -31,42 +31,42 @@ class Checkpoints {
     if (writer === undefined) return;
     const id = stripPrefix(name, entryPrefix);
     if (id > this.highestId) return;
-    for (const checkpoint of this.byGroup.values()) {
-      if (id <= checkpoint.id && !wasDelivered(checkpoint.history, writer, id))
-        checkpoint.id = previousStreamId(id) ?? minStreamId;
+    for (const mark of this.byGroup.values()) {
+      if (id <= mark.id && !wasDelivered(mark.history, writer, id))
+        mark.id = previousStreamId(id) ?? minStreamId;
     }
   }
 }
 
 /** Keyed by the stream's name index, which is replaced whenever the stream is reloaded. */
-const checkpointsByIndex = new WeakMap<RankIndex, Checkpoints>();
+const marksByIndex = new WeakMap<RankIndex, ScanMarks>();
 
-function checkpointsOf(stream: Stream): Checkpoints {
+function marksOf(stream: Stream): ScanMarks {
   const index = stream.elements.ranked('name');
-  let checkpoints = checkpointsByIndex.get(index);
-  if (checkpoints === undefined) {
-    checkpoints = new Checkpoints();
-    checkpointsByIndex.set(index, checkpoints);
-    index.onAdd = checkpoints.rewindFor.bind(checkpoints);
+  let marks = marksByIndex.get(index);
+  if (marks === undefined) {
+    marks = new ScanMarks();
+    marksByIndex.set(index, marks);
+    index.onAdd = marks.rewindFor.bind(marks);
   }
-  return checkpoints;
+  return marks;
 }
 
 /** Records that no entry up to `id` is missing from `history`. */
-export function setCheckpoint(
+export function setScanMark(
   stream: Stream,
   group: string,
   history: DeliveryHistory,
   id: StreamId,
 ): void {
-  const checkpoints = checkpointsOf(stream);
-  const { byGroup } = checkpoints;
-  // Drop the checkpoints of deleted groups once they are the majority.
+  const marks = marksOf(stream);
+  const { byGroup } = marks;
+  // Drop the marks of deleted groups once they are the majority.
   if (!byGroup.has(group) && byGroup.size > 2 * stream.groupCount) {
     for (const name of byGroup.keys()) if (!stream.hasGroup(name)) byGroup.delete(name);
   }
   byGroup.set(group, { history, id });
-  if (id > checkpoints.highestId) checkpoints.highestId = id;
+  if (id > marks.highestId) marks.highestId = id;
 }
 
 /** Returns the group's first `limit` late entries, in ID order. */
@@ -77,11 +77,8 @@ export function findLateEntries(
   limit = Number.POSITIVE_INFINITY,
 ): readonly Element[] {
   if (history === undefined) return [];
-  const checkpoint = checkpointsOf(stream).byGroup.get(group);
-  let checked =
-    checkpoint === undefined
-      ? history.startId
-      : includedUpTo(history, checkpoint.history, checkpoint.id);
+  const mark = marksOf(stream).byGroup.get(group);
+  let checked = mark === undefined ? history.startId : includedUpTo(history, mark.history, mark.id);
   if (checked >= lastId) return [];
   const late: Element[] = [];
   for (const { name, value } of stream.entryPreviews({ from: checked, to: lastId })) {
@@ -91,7 +88,7 @@ export function findLateEntries(
       if (late.push({ name, value: stream.elements.get(name) as string }) >= limit) break;
     } else if (late.length === 0) checked = id;
   }
-  setCheckpoint(stream, group, history, late.length === 0 ? lastId : checked);
+  setScanMark(stream, group, history, late.length === 0 ? lastId : checked);
   return late;
 }
 

@@ -15,7 +15,7 @@ import {
 } from '../../redis/resp/reply.ts';
 import type { CommandContext, QueuedCommand } from '../core/command.ts';
 import { ReplyBudget } from '../core/reply-budget.ts';
-import { KeysInFlight, routeOf } from '../session/keys-in-flight.ts';
+import { KeysInFlight, orderingClassOf } from '../session/keys-in-flight.ts';
 import type { WatchedKey } from '../session/session.ts';
 import { watchedKeysChanged } from './key-versions.ts';
 
@@ -60,7 +60,7 @@ async function start(
       pending = [];
     }
     const keys = entry.keysOf(args);
-    const route = routeOf(entry, args, keys, deps.cluster.routingVersion(), false);
+    const route = orderingClassOf(entry, args, keys, deps.cluster.routingVersion(), false);
     const barrier = overlaps ? inFlight?.barrierFor(route, keys) : undefined;
     // Wait here, so that nothing after the batch starts until all of its commands have started.
     if (barrier !== undefined) await barrier;

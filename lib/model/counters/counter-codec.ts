@@ -4,7 +4,7 @@
  *   counter = u8 flags, or 0 and nothing else for a sibling without a counter
  *             | baseOrder, expiryOrder, blindResetAt, foldedUpTo (7 each, omitted if 0)
  *             | varint n | n times share
- *   share   = actor (6) | since (7) | u8 tally forms | latest | floor | checkpoint
+ *   share   = actor (6) | since (7) | u8 tally forms | latest | floor | outage mark
  *   tally   = time (7) | amount, or nothing unless its form is `explicit`
  *   amount  = varint 0 | double (8)
  *           | varint 1 (positive) or 2 (negative) | varint length | magnitude of a bigint
@@ -34,7 +34,7 @@ const flag = {
   foldedUpTo: 64,
 } as const;
 const maxFlags = 127;
-/** The floor's form is in bits 0 and 1, and the checkpoint's in bits 2 and 3. */
+/** The floor's form is in bits 0 and 1, and the outage mark's in bits 2 and 3. */
 const tallyForm = { none: 0, zero: 1, latest: 2, explicit: 3 } as const;
 const amountTag = { double: 0, positive: 1, negative: 2, small: 3 } as const;
 const shareHeaderBytes = 6 + timestampBytes + 1;
@@ -45,10 +45,10 @@ export function counterBytes(counter: Counter | undefined): number {
   let total = 1 + varintBytes(counter.shares.length);
   for (let times = flagsOf(counter) >> 3; times > 0; times >>= 1)
     total += (times & 1) * timestampBytes;
-  for (const { latest, floor, checkpoint } of counter.shares) {
+  for (const { latest, floor, outageMark } of counter.shares) {
     total += shareHeaderBytes + tallyBytes(latest);
     if (isExplicit(floor, latest)) total += tallyBytes(floor);
-    if (isExplicit(checkpoint, latest)) total += tallyBytes(checkpoint);
+    if (isExplicit(outageMark, latest)) total += tallyBytes(outageMark);
   }
   return total;
 }
@@ -63,12 +63,12 @@ export function writeCounter(target: Buffer, offset: number, counter: Counter | 
   if (counter.blindResetAt !== 0) at = writeTimestamp(target, counter.blindResetAt, at);
   if (counter.foldedUpTo !== 0) at = writeTimestamp(target, counter.foldedUpTo, at);
   at = writeVarint(target, counter.shares.length, at);
-  for (const { actor, since, latest, floor, checkpoint } of counter.shares) {
+  for (const { actor, since, latest, floor, outageMark } of counter.shares) {
     at = writeTimestamp(target, since, writeU48(target, actor, at));
-    target[at] = formOf(floor, latest) | (formOf(checkpoint, latest) << 2);
+    target[at] = formOf(floor, latest) | (formOf(outageMark, latest) << 2);
     at = writeTally(target, at + 1, latest);
     if (isExplicit(floor, latest)) at = writeTally(target, at, floor);
-    if (isExplicit(checkpoint, latest)) at = writeTally(target, at, checkpoint);
+    if (isExplicit(outageMark, latest)) at = writeTally(target, at, outageMark);
   }
   return at;
 }
@@ -152,10 +152,10 @@ function readShares(reader: ByteReader, type: CounterType): readonly Share[] {
     const forms = reader.byte();
     const latest = readTally(reader, type);
     const floor = readTallyIn(forms & 3, reader, type, latest);
-    const checkpoint = readTallyIn(forms >> 2, reader, type, latest);
+    const outageMark = readTallyIn(forms >> 2, reader, type, latest);
     if (actor <= previous || floor === undefined) throw reader.notCanonical();
     previous = actor;
-    shares[index] = { actor, since, latest, floor, checkpoint };
+    shares[index] = { actor, since, latest, floor, outageMark };
   }
   return shares;
 }

@@ -25,7 +25,7 @@ export interface Share {
   /** The increments up to this tally are cancelled. */
   readonly floor: Tally;
   /** The tally when the writer last noticed a failure; see `cancelUnseen`. */
-  readonly checkpoint: Tally | undefined;
+  readonly outageMark: Tally | undefined;
 }
 
 export interface Counter {
@@ -104,7 +104,7 @@ function startShare({ actor, timestamp, at, amount, isInOutage }: Increment): Sh
     since: timestamp,
     latest: { at: Math.max(at, 1), total: amount },
     floor: zeroTally,
-    checkpoint: isInOutage ? zeroTally : undefined,
+    outageMark: isInOutage ? zeroTally : undefined,
   };
 }
 
@@ -115,7 +115,7 @@ function extendShare(share: Share, { type, amount, at, outageAt }: Increment): S
     since: share.since,
     latest: { at: Math.max(at, latest.at + 1), total: addAmounts(type, latest.total, amount) },
     floor: share.floor,
-    checkpoint: latest.at < outageAt ? latest : share.checkpoint,
+    outageMark: latest.at < outageAt ? latest : share.outageMark,
   };
 }
 
@@ -138,7 +138,7 @@ export function clearCounter(counter: Counter): Counter {
 }
 
 function cancelShare({ actor, since, latest }: Share): Share {
-  return { actor, since, latest, floor: latest, checkpoint: undefined };
+  return { actor, since, latest, floor: latest, outageMark: undefined };
 }
 
 /** Orders concurrent base values. On a tie, the deleted one wins. */
@@ -178,12 +178,12 @@ function laterTally(a: Tally, b: Tally): Tally {
 
 /**
  * Applies a blind reset. If the share has grown since, its total at that time is unknown. The
- * checkpoint then separates the old total from the increments made during the same failure.
+ * outage mark then separates the old total from the increments made during the same failure.
  */
 function cancelUnseen(share: Share, resetAt: number): Share {
-  const { since, latest, floor, checkpoint } = share;
+  const { since, latest, floor, outageMark } = share;
   if (latest.at <= resetAt) return cancelShare(share);
-  const upTo = checkpoint ?? latest;
+  const upTo = outageMark ?? latest;
   return Math.min(since, upTo.at) > resetAt ? share : { ...share, floor: laterTally(floor, upTo) };
 }
 

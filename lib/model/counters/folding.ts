@@ -56,7 +56,7 @@ export function foldCounter(counter: Counter, { upTo, retired }: Fold): Counter 
     // The floor keeps its time, so that it is not replaced by that of an unfolded copy.
     const floor = share.floor.at === 0 ? zeroTally : { at: share.floor.at, total: 0 };
     const latest = { at: share.latest.at, total: liveAmount(counter.type, live) };
-    return [{ ...share, latest, floor, checkpoint: undefined }];
+    return [{ ...share, latest, floor, outageMark: undefined }];
   });
   if (upTo <= counter.foldedUpTo || shares.length === counter.shares.length) return counter;
   return { ...counter, foldedUpTo: upTo, shares };

@@ -170,10 +170,10 @@ const loadingGlobals = createStrictTable({
 
 /**
  * Compiles a library and registers its functions. Throws a `RedisError` on failure. See `ScriptRun`
- * for `checkpoint`.
+ * for `checkLimits`.
  */
-export function loadLibrary(source: Buffer, checkpoint: () => void): FunctionLibrary {
-  return new LoadedLibrary(source, checkpoint);
+export function loadLibrary(source: Buffer, checkLimits: () => void): FunctionLibrary {
+  return new LoadedLibrary(source, checkLimits);
 }
 
 class LoadedLibrary implements FunctionLibrary {
@@ -181,12 +181,12 @@ class LoadedLibrary implements FunctionLibrary {
   readonly functions: ReadonlyMap<string, LibraryFunction>;
   readonly #compiled: CompiledLua;
 
-  constructor(source: Buffer, checkpoint: () => void) {
+  constructor(source: Buffer, checkLimits: () => void) {
     const { name, body } = parseLibraryShebang(source.toString('latin1'));
     this.name = name;
     this.#compiled = compiled(body);
-    openScriptSession({ keys: [], argv: [], seed: 0, checkpoint, call: () => null });
-    machine.start(this.#compiled.chunk, { seed: 0 }, checkpoint);
+    openScriptSession({ keys: [], argv: [], seed: 0, checkLimits, call: () => null });
+    machine.start(this.#compiled.chunk, { seed: 0 }, checkLimits);
     try {
       this.functions = this.#register();
     } catch (error) {

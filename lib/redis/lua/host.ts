@@ -3,7 +3,7 @@
  * `redis/resp/reply.ts`, so command replies and script results need no conversion by the host.
  *
  *   const script = compileScript(source);             // throws a RedisError with Redis' text
- *   const reply = script.run({ keys, argv, seed, call, checkpoint });
+ *   const reply = script.run({ keys, argv, seed, call, checkLimits });
  *
  * A run is synchronous and deterministic. It has no clock or randomness of its own, so the same
  * keys, arguments, seed and replies produce exactly the same behaviour. A host that is missing data
@@ -73,7 +73,7 @@ export interface ScriptRun {
    * check its time and memory limits here and throw to abort. Short scripts finish before the first
    * call.
    */
-  checkpoint(): void;
+  checkLimits(): void;
   /** Called when the script fails with an uncaught stack overflow or out-of-memory error. */
   onResourceExhausted?(text: string): void;
   /** Implements `redis.log`, with levels from 0 (debug) to 3 (warning). */

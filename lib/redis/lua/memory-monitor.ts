@@ -1,12 +1,12 @@
 /**
- * Estimates a script's memory usage for the host's `checkpoint`. Only the whole process can be
+ * Estimates a script's memory usage for the host's `checkLimits`. Only the whole process can be
  * measured, so all growth since monitoring began is attributed to the script, including garbage.
  */
 
 /** Well below V8's heap limit, at which the process would crash. */
 export const maxScriptMemoryBytes = 1024 ** 3;
 /**
- * A measurement takes longer than the script runs between checkpoints, so only some checks measure.
+ * A measurement takes longer than the script runs between limit checks, so only some checks measure.
  */
 const checksPerSample = 4;
 

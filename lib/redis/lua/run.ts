@@ -26,7 +26,7 @@ export function runLuaChunk(
   main: () => LuaResults,
 ): ScriptReply {
   const session = openScriptSession(run);
-  machine.start(chunk, run, () => run.checkpoint());
+  machine.start(chunk, run, () => run.checkLimits());
   resetJsonSettings();
   try {
     const value = first(main());

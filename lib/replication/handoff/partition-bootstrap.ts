@@ -53,7 +53,7 @@ const periodMs = 200;
 /** Limits the work lost when a range fails and has to be restarted. */
 const maxRangePartitions = 64;
 /** Number of ranges whose completion is persisted together. */
-const rangesPerCheckpoint = 64;
+const rangesPerSave = 64;
 /** Ranges are copied concurrently because each spends most of its time waiting for its sources. */
 const maxConcurrentRanges = 16;
 /**
@@ -95,7 +95,7 @@ export class PartitionBootstrap {
 
   /**
    * Estimates the partitions left, for progress reports. The pending list alone is too coarse: in a
-   * small ring, one checkpoint covers all partitions. The result is 0 only if none is pending.
+   * small ring, one saved step covers all partitions. The result is 0 only if none is pending.
    */
   get remaining(): number {
     const pending = this.#options.pending();
@@ -114,8 +114,8 @@ export class PartitionBootstrap {
   async #round(): Promise<void> {
     const ranges = this.#pendingRanges();
     let madeProgress = false;
-    for (let at = 0; at < ranges.length && !this.#worker.isStopped; at += rangesPerCheckpoint) {
-      if (await this.#copyRanges(ranges.slice(at, at + rangesPerCheckpoint))) madeProgress = true;
+    for (let at = 0; at < ranges.length && !this.#worker.isStopped; at += rangesPerSave) {
+      if (await this.#copyRanges(ranges.slice(at, at + rangesPerSave))) madeProgress = true;
     }
     if (madeProgress) this.#recordProgress();
     else this.#recordStall();

@@ -92,8 +92,9 @@ export class LeafCheck extends OwnerQuery implements BatchedRequest, Hash64 {
     return this.#agreeing;
   }
 
-  protected override hasOtherSources(): boolean {
-    return this.#deps.ring.fallbacksOf(this.#recordKey.slot).length > 0;
+  /** The full read starts at once. If all owners are slow, a later start could make it time out. */
+  override onSlow(): void {
+    this.#finish(false);
   }
 
   protected onNoMemberLeft(): void {

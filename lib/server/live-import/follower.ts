@@ -9,10 +9,14 @@ import { sleepFor, waitAtMost } from '../../base/runtime/interfaces.ts';
 import { isTransientError } from '../../cluster/transport/transport.ts';
 import type { CommandContext } from '../../commands/core/command.ts';
 import { TemporaryFile } from '../../commands/replay/temporary-file.ts';
+import { ImportCancelled, UncertainWrite } from '../../commands/replicaof/import-errors.ts';
+import {
+  type ImportProgress,
+  initialProgress,
+  type ResumePoint,
+} from '../../commands/replicaof/import-state.ts';
 import { type AppliedPosition, Applier, type ImportAuthority } from './applier.ts';
 import type { Risk } from './cutover.ts';
-import { ImportCancelled, UncertainWrite } from '../../commands/replicaof/import-errors.ts';
-import { type Checkpoint, type ImportProgress, initialProgress } from '../../commands/replicaof/import-state.ts';
 import type { Credentials, SourceLink, StreamPosition } from './source-link.ts';
 
 export interface FollowerDeps {
@@ -77,19 +81,19 @@ export class Follower {
 
   /** `link` has already requested a snapshot. */
   start({
-    checkpoint,
+    resumePoint,
     link,
   }: {
-    readonly checkpoint?: Checkpoint | undefined;
+    readonly resumePoint?: ResumePoint | undefined;
     readonly link?: SourceLink | undefined;
   }): void {
-    if (checkpoint !== undefined) this.#startApplier(checkpoint, async () => checkpoint);
+    if (resumePoint !== undefined) this.#startApplier(resumePoint, async () => resumePoint);
     this.#link = link;
     this.#receiving = this.#receiveForever();
   }
 
   /** Stops after the writes in flight. Returns the position to resume from, if it is known. */
-  async stop(): Promise<Checkpoint | undefined> {
+  async stop(): Promise<ResumePoint | undefined> {
     await this.#disconnect();
     await this.#stopApplier();
     const position = this.#applier?.position;

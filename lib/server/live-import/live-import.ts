@@ -15,8 +15,6 @@ import { noop } from '../../base/maybe-promise.ts';
 import { sleepFor } from '../../base/runtime/interfaces.ts';
 import { Worker } from '../../base/runtime/worker.ts';
 import type { ImportReport } from '../../cluster/status/ring-report.ts';
-import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
-import { soleWriterPolicy } from '../../replication/operations/quorum-policy.ts';
 import type { CommandContext } from '../../commands/core/command.ts';
 import type {
   EndMode,
@@ -29,11 +27,7 @@ import type {
 import { flushDataset, isDatasetEmpty } from '../../commands/load/dataset.ts';
 import { createInternalContext } from '../../commands/replay/internal-context.ts';
 import { removeTemporaryFiles } from '../../commands/replay/temporary-file.ts';
-import { acceptRisks, fullestMember, type Risk, risksOfProgress, risksOfSizes } from './cutover.ts';
-import { Follower } from './follower.ts';
 import { ImportCancelled, ImportFailure } from '../../commands/replicaof/import-errors.ts';
-import { ImportExchange, type ImportPeers } from './import-exchange.ts';
-import { type ImportView, importInfoFields, importReport, replicaRole } from './import-info.ts';
 import {
   defaultOptions,
   type ImportMessage,
@@ -44,9 +38,15 @@ import {
   noImport,
   supersedes,
 } from '../../commands/replicaof/import-state.ts';
+import { withReplayCommands } from '../../commands/replicaof/stream-commands.ts';
+import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
+import { soleWriterPolicy } from '../../replication/operations/quorum-policy.ts';
+import { acceptRisks, fullestMember, type Risk, risksOfProgress, risksOfSizes } from './cutover.ts';
+import { Follower } from './follower.ts';
+import { ImportExchange, type ImportPeers } from './import-exchange.ts';
+import { type ImportView, importInfoFields, importReport, replicaRole } from './import-info.ts';
 import type { ImportStore } from './import-store.ts';
 import { type Credentials, SourceLink, type SourceSocket } from './source-link.ts';
-import { withReplayCommands } from '../../commands/replicaof/stream-commands.ts';
 
 export type ConnectToSource = (host: string, port: number, usesTls: boolean) => SourceSocket;
 
@@ -116,8 +116,9 @@ export class LiveImport implements ImportDeps {
   async stop(): Promise<void> {
     this.#isStopped = true;
     void this.#worker?.stop();
-    const checkpoint = await this.#follower?.stop();
-    if (checkpoint !== undefined && this.#isImporter) this.#store.update({ checkpoint });
+    const resumePoint = await this.#follower?.stop();
+    if (resumePoint !== undefined && this.#isImporter)
+      this.#store.update({ checkpoint: resumePoint });
     await this.#halted;
     await this.#store.sync().catch(noop);
   }
@@ -238,7 +239,7 @@ export class LiveImport implements ImportDeps {
     try {
       if (this.#record !== before)
         throw new RedisError('ERR the import state has changed; try again');
-      const checkpoint = await current?.stop();
+      const resumePoint = await current?.stop();
       this.#haltFollower();
       await this.#halted;
       this.#adopt({ ...next, revision: next.revision + 1 });
@@ -246,7 +247,7 @@ export class LiveImport implements ImportDeps {
       await this.#publish();
       if (!this.#isImporter || this.#isStopped)
         throw new RedisError('ERR the import state has changed; try again');
-      this.#startFollower({ link, checkpoint });
+      this.#startFollower({ link, resumePoint });
     } catch (error) {
       link?.close();
       throw error;
@@ -294,11 +295,11 @@ export class LiveImport implements ImportDeps {
     const shouldRun = (): boolean =>
       this.#isImporter && this.#record.failure === '' && !this.#isStopped;
     if (answered <= 0.5 || !shouldRun() || this.#follower !== undefined) return;
-    const { checkpoint } = this.#store.state;
-    // A new revision invalidates the checkpoint, including any copy of it in a backup.
+    const { checkpoint: resumePoint } = this.#store.state;
+    // A new revision invalidates the resume point, including any copy of it in a backup.
     this.#change({});
     await this.#publish();
-    if (shouldRun()) this.#startFollower({ checkpoint });
+    if (shouldRun()) this.#startFollower({ resumePoint });
   }
 
   #startFollower(from: Parameters<Follower['start']>[0]): void {

@@ -119,6 +119,8 @@ export async function createRingComponents(
   const membership = await Membership.create(deps, deps, {
     silenceMs: getPeerSilenceMs(deps),
     ping: () => late.pings?.body() ?? emptyBytes,
+    stateVersion: () => late.pings?.stateVersion() ?? 0,
+    expectsPings: (member) => late.ring?.supports(member, 'version-0.4') !== true,
     onPing: (member, body, sentAfterMs) => late.pings?.receive(member, body, sentAfterMs),
     numberOf: (id) => late.ring?.numberOf(id),
     onDiskRollback: () => hooks.onDiskRollback(),
@@ -155,7 +157,7 @@ export async function createRingComponents(
     // With W = 1, the coordinator's own acknowledgement suffices, so its distance from peers does
     // not matter.
     isRemote: () =>
-      remoteness.check(membership.health.nearestMs, ring.others) &&
+      remoteness.check(membership.health.settledNearestMs, ring.others) &&
       minWriteQuorum(deps.config, deps.topology.identity.n) > 1,
   });
   late.leadership = leadership;

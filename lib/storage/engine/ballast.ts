@@ -61,7 +61,7 @@ export class Ballast {
       remainsBytes +
       (names.includes(wholeName) ? this.bytes : 0) -
       (names.includes(remainderName) ? 0 : this.#remainderBytes);
-    if (availableBytes < (await storage.checkpointBytes()) + this.#remainderBytes) return false;
+    if (availableBytes < (await storage.consolidationBytes()) + this.#remainderBytes) return false;
     if ((await storage.sizeBytes()) - remainsBytes < this.bytes / 2) return false;
     this.#isShrunk = true;
     await this.#files.release(wholeName);

@@ -38,7 +38,7 @@ export interface CompactorOptions {
   touch(): PromiseLike<void>;
 }
 
-type Compactable = Pick<Storage, 'compact' | 'checkpoint' | 'sizeBytes'>;
+type Compactable = Pick<Storage, 'compact' | 'consolidate' | 'sizeBytes'>;
 
 export class Compactor {
   readonly #worker: Worker;
@@ -117,14 +117,14 @@ export class Compactor {
     this.#garbageBytes = 0;
     this.#shrunkBytes = 0;
     if (!(await this.#waitForSlice())) return;
-    await this.#storage.checkpoint();
+    await this.#storage.consolidate();
     // LevelDB rewrites a table of its deepest level only if a newer table overlaps it.
     await options.touch();
     for (const range of compactionRanges(await this.#storage.sizeBytes())) {
       if (!(await this.#waitForSlice())) return;
       await this.#storage.compact(range);
     }
-    if (await this.#waitForSlice()) await this.#storage.checkpoint();
+    if (await this.#waitForSlice()) await this.#storage.consolidate();
     // LevelDB reports a failed compaction only to the next write.
     await options.touch();
   }

@@ -3,7 +3,7 @@
  * write, and its space comes back only after a compaction has written new tables, so both need a
  * reserve. As free space shrinks, the disk becomes:
  *
- *   tight      writes pause for checkpoints, at shrinking intervals. LevelDB otherwise builds
+ *   tight      writes pause for consolidations, at shrinking intervals. LevelDB otherwise builds
  *              up a backlog that takes hundreds of megabytes of temporary space to merge.
  *   full       only the reserve is left: commands that add data are refused
  *   exhausted  a quarter of the reserve is gone too: new data from peers is refused as well
@@ -18,7 +18,7 @@ import { Worker } from '../../base/runtime/worker.ts';
 
 const mb = 1024 * 1024;
 const measureEveryMs = 1000;
-const minCheckpointBytes = 4 * mb;
+const minConsolidationBytes = 4 * mb;
 /** The largest backlog of the commit log and LevelDB's first two levels. */
 const maxBacklogBytes = 256 * mb;
 /** A value may be in a log, a table and the output of a compaction at the same time. */
@@ -41,7 +41,7 @@ export interface DiskSpaceOptions {
   borrowedBytes(): number;
   /** Running totals of the bytes queued for writing, and of those no longer queued. */
   readonly writes: { readonly acceptedBytes: number; readonly finishedBytes: number };
-  checkpoint(): Promise<void>;
+  consolidate(): Promise<void>;
   /** Called after each measurement. */
   onMeasured(): Promise<void>;
 }
@@ -51,12 +51,12 @@ export class DiskSpace {
   readonly #system: System;
   readonly #options: DiskSpaceOptions;
   #measuring: Promise<void> | undefined;
-  #checkpointing: Promise<void> | undefined;
+  #consolidating: Promise<void> | undefined;
   #measuredBytes = Number.POSITIVE_INFINITY;
   #sizeBytes: number | undefined;
-  /** Values of `finishedBytes` at the last measurement and checkpoint. */
+  /** Values of `finishedBytes` at the last measurement and consolidation. */
   #measuredAt = 0;
-  #checkpointAt = 0;
+  #consolidatedAt = 0;
   #wasFull = false;
   reserveBytes = 0;
 
@@ -102,30 +102,30 @@ export class DiskSpace {
     this.#worker.runEvery(measureEveryMs);
   }
 
-  /** A checkpoint uses temporary space, and measures when it is done. */
+  /** A consolidation uses temporary space, and measures when it is done. */
   #measureIfQuiet(): Promise<void> | undefined {
-    return this.#checkpointing === undefined ? this.measure() : undefined;
+    return this.#consolidating === undefined ? this.measure() : undefined;
   }
 
   async stop(): Promise<void> {
     this.#worker.suspend();
-    await this.#checkpointing;
+    await this.#consolidating;
     await this.#measuring;
   }
 
-  /** Returns a promise if the next batch must wait for a checkpoint. It never rejects. */
+  /** Returns a promise if the next batch must wait for a consolidation. It never rejects. */
   throttle(): Promise<void> | undefined {
     const { finishedBytes } = this.#options.writes;
-    const writtenBytes = finishedBytes - this.#checkpointAt;
-    if (writtenBytes < minCheckpointBytes) return this.#checkpointing;
+    const writtenBytes = finishedBytes - this.#consolidatedAt;
+    if (writtenBytes < minConsolidationBytes) return this.#consolidating;
     // Merging the backlog takes up to twice its size.
     const neededBytes = Math.min(maxBacklogBytes, 2 * writtenBytes);
     if (this.freeBytes >= this.reserveBytes + neededBytes) return undefined;
-    this.#checkpointAt = finishedBytes;
-    this.#checkpointing = this.#checkpoint().finally(() => {
-      this.#checkpointing = undefined;
+    this.#consolidatedAt = finishedBytes;
+    this.#consolidating = this.#consolidate().finally(() => {
+      this.#consolidating = undefined;
     });
-    return this.#checkpointing;
+    return this.#consolidating;
   }
 
   /** Keeps the previous measurement if the disk cannot be queried. */
@@ -138,11 +138,11 @@ export class DiskSpace {
     return this.#measuring;
   }
 
-  async #checkpoint(): Promise<void> {
+  async #consolidate(): Promise<void> {
     try {
-      await this.#options.checkpoint();
+      await this.#options.consolidate();
     } catch (error) {
-      this.#logFailure('checkpoint failed', error);
+      this.#logFailure('consolidation failed', error);
     }
     await this.measure();
   }

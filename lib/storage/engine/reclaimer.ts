@@ -47,7 +47,7 @@ export class SpaceReclaimer {
       temporaryBytes: async () => (options.isWritable() ? storage.orphanedBytes() : 0),
       borrowedBytes: () => ballast.freedBytes,
       writes: commit,
-      checkpoint: () => storage.checkpoint(),
+      consolidate: () => storage.consolidate(),
       onMeasured: () => this.#onMeasured(),
     });
     this.compactor = new Compactor(storage, system, {

@@ -90,9 +90,9 @@ export interface Storage {
   /** Frees the space of deleted and replaced rows in a range; changes nothing else. */
   compact(range: KeyRange): Promise<void>;
   /** Merges all earlier batches into the tables and removes the logs that held them. */
-  checkpoint(): Promise<void>;
-  /** Roughly how much temporary disk space a checkpoint or a reopening would need now. */
-  checkpointBytes(): Promise<number>;
+  consolidate(): Promise<void>;
+  /** Roughly how much temporary disk space a consolidation or a reopening would need now. */
+  consolidationBytes(): Promise<number>;
   /** Returns the approximate size on disk. */
   sizeBytes(): Promise<number>;
   /**

@@ -10,11 +10,14 @@ import { Gossip } from '../../../lib/cluster/gossip/gossip.ts';
 import type { GossipState, MemberEntry } from '../../../lib/cluster/gossip/member-entry.ts';
 import { BusyPeriods } from '../../../lib/cluster/transport/busy-periods.ts';
 import { frameHeaderBytes } from '../../../lib/cluster/transport/peer-frames.ts';
+import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
 import {
+  noTraffic,
   type PeerAddress,
   PeerError,
   type PeerId,
   type PeerRequestHandler,
+  type PeerTraffic,
   type Transport,
 } from '../../../lib/cluster/transport/transport.ts';
 import { SeededRandom } from '../../sim/seeded-random.ts';
@@ -25,7 +28,7 @@ export interface GossipHarnessOptions {
   readonly seed?: number;
   /** Probability that a request or reply is dropped. */
   readonly loss?: number;
-  /** If true, the routing layer also reports broken links, which triggers an immediate probe. */
+  /** If true, the failure detector also reports broken links. Otherwise it sees only probes. */
   readonly hints?: boolean;
 }
 
@@ -168,7 +171,7 @@ export class GossipHarness {
     if (this.options.hints !== true) return;
     for (const other of this.running) {
       const noticedMs = this.random.unit() * maxLatencyMs;
-      this.time.timers().after(noticedMs, () => other.gossip?.probeNow(node.id));
+      this.time.timers().after(noticedMs, () => other.markDown(node.id));
     }
   }
 
@@ -207,7 +210,7 @@ export class GossipHarness {
   #break(from: GossipNode, to: GossipNode): void {
     this.#broken.add(`${from.index}>${to.index}`);
     from.failCallsTo(to.id);
-    if (this.options.hints === true) from.enter(() => from.gossip?.probeNow(to.id));
+    if (this.options.hints === true) from.enter(() => from.markDown(to.id));
   }
 
   #redial(from: GossipNode, to: GossipNode): void {
@@ -241,6 +244,8 @@ export class GossipNode implements Transport {
   #missedTimers: (() => void)[] = [];
   #missed: (() => void)[] = [];
   #generation = 0;
+  /** Stands in for the failure detector: a peer is down from a failed probe until its next reply. */
+  readonly #down = new Set<PeerId>();
   readonly #inFlight = new Map<Deferred<Buffer>, PeerId>();
 
   constructor(harness: GossipHarness, index: number) {
@@ -269,6 +274,7 @@ export class GossipNode implements Transport {
         this.harness.changes.push({ at: this, atMs, entry, before });
       },
       isMember: () => true,
+      isDown: (peer) => this.#down.has(peer),
     });
     this.gossip = gossip;
     gossip.start();
@@ -290,6 +296,7 @@ export class GossipNode implements Transport {
     this.#missed = [];
     this.#missedTimers = [];
     this.#inFlight.clear();
+    this.#down.clear();
   }
 
   stateOf(index: number): GossipState | undefined {
@@ -307,7 +314,14 @@ export class GossipNode implements Transport {
     for (const run of [...timers, ...others]) run();
   }
 
+  markDown(peer: PeerId): void {
+    if (this.#down.has(peer)) return;
+    this.#down.add(peer);
+    this.gossip?.reportDown(peer);
+  }
+
   connected(peer: PeerId): void {
+    this.#down.delete(peer);
     for (const listener of this.#listeners) listener(peer, { host: '', port: 0 });
   }
 
@@ -341,18 +355,23 @@ export class GossipNode implements Transport {
     const response = new Deferred<Buffer>();
     const to = harness.byId(peer);
     if (to === undefined || !harness.isLinked(this, to)) {
+      this.markDown(peer);
       response.reject(new PeerError('unreachable'));
       return response;
     }
     this.#inFlight.set(response, peer);
+    const dueAtMs = harness.time.nowMs + timeoutMs;
     const timer = this.#timers().after(timeoutMs, () => {
       this.#inFlight.delete(response);
+      // Like the real detector, this one does not blame a peer for a local pause.
+      if (kind === peerKinds.gossip && harness.time.nowMs <= dueAtMs) this.markDown(peer);
       response.reject(new PeerError('timeout'));
     });
     this.#deliver(this, to, body, (request) => {
       to.#serve(this.id, kind, request, (served, isRefused) => {
         this.#deliver(to, this, served, (bytes) => {
           timer.cancel();
+          this.#down.delete(peer);
           this.#inFlight.delete(response);
           if (isRefused) response.reject(new PeerError('refused', bytes.toString()));
           else response.resolve(bytes);
@@ -382,9 +401,11 @@ export class GossipNode implements Transport {
 
   onOutdated(): void {}
 
-  receiveCount(): number {
-    return 0;
+  traffic(): PeerTraffic {
+    return noTraffic;
   }
+
+  refreshToken(): void {}
 
   start(): Promise<void> {
     return Promise.resolve();

@@ -14,6 +14,7 @@ import { ReplicaHarness } from '../../storage/replica/replica-harness.ts';
 const databases = 3;
 
 const endpoint = { hostname: '', host: 'a', ipv4: '', ipv6: '', port: 1, tlsPort: 0, busPort: 2 };
+const encodedEndpoint = encodeEndpoint(endpoint);
 
 describe('pings', () => {
   let harnesses: readonly ReplicaHarness[];
@@ -47,7 +48,7 @@ describe('pings', () => {
     return new Pings(replica, clock, {
       bootNonce: 2 ** 47 + index,
       databases: { current: reported, raiseTo: () => undefined },
-      endpoint: () => encodeEndpoint(endpoint),
+      endpoint: () => encodedEndpoint,
       holdsSloppyWrites: () => true,
       trackers: () => trackers,
       disk: () => ({ opened: 2 ** 40, synced: 7, isWiped }),
@@ -69,6 +70,36 @@ describe('pings', () => {
     trackers = { adopted: 9, complete: 9, reading: 9, oldest: 9 };
     pings(0).receive(4, pings(1).body(), 124);
     expect(received[1]?.[1].progress).to.deep.equal(trackers);
+  });
+
+  it('raises the state version for news, but not as time passes', async () => {
+    const { clock } = time.system();
+    let jumpMs = 0;
+    const sender = pings(
+      0,
+      databases,
+      new RingClock({ ...clock, wallMs: () => clock.wallMs() + jumpMs }),
+    );
+    const isNews = async (change: () => unknown) => {
+      const before = sender.stateVersion();
+      await change();
+      return sender.stateVersion() > before;
+    };
+    expect(await isNews(() => time.advance(60_000))).to.equal(false);
+    const changes = [
+      () => Object.assign(trackers, { reading: 8 }),
+      () => time.run((harnesses[0] as ReplicaHarness).replica.flush([1])),
+      () => {
+        jumpMs = -2000;
+      },
+      // A peer may have seen a state that has already ended.
+      () => {
+        isWiped = true;
+        sender.body();
+        isWiped = false;
+      },
+    ];
+    for (const change of changes) expect(await isNews(change), `${change}`).to.equal(true);
   });
 
   it('reports a wiped disk, whether or not the node is rebuilding', () => {

@@ -9,6 +9,7 @@ import type {
   PeerRequestHandler,
   Transport,
 } from '../../../lib/cluster/transport/transport.ts';
+import { noTraffic } from '../../../lib/cluster/transport/transport.ts';
 
 /** Two fake transports that answer each other synchronously once `join` is called. */
 class Pair {
@@ -49,7 +50,8 @@ class Pair {
       linkCounts: () => ({ open: 0, plaintext: 0, renewing: 0 }),
       sent: { frames: 0, messages: 0 },
       onOutdated: () => undefined,
-      receiveCount: () => 0,
+      traffic: () => noTraffic,
+      refreshToken: () => {},
       inboundClosed: () => new Deferred(),
       onConnected: (listener) => this.#listeners.push([self, (peer) => listener(peer, nowhere)]),
       onDisconnected: () => {},

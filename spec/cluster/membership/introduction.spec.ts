@@ -55,7 +55,6 @@ const joins: fc.Arbitrary<JoinRequest> = fc.record({
   }),
   given: fc.subarray([...ringDirectives]),
   replace: text,
-  readsNewFormats: fc.boolean(),
 });
 
 const offers: fc.Arbitrary<RingMembership> = fc

@@ -300,6 +300,8 @@ async function createMembership(
   const membership = await Membership.create(deps, joined, {
     silenceMs: 800,
     ping: () => Buffer.from(JSON.stringify([store.bootNonce, topology.progress])),
+    stateVersion: () => 0,
+    expectsPings: () => true,
     onPing: (member, body, sentAfterMs) => {
       const [nonce, progress] = JSON.parse(body.toString()) as [number, PingReport['progress']];
       const disk = { nonce, opened: 0, synced: 0 };

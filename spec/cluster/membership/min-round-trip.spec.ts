@@ -7,17 +7,18 @@ describe('MinRoundTrip', () => {
     const trip = fc.record({ passedMs: fc.nat({ max: 30 }), ms: fc.nat({ max: 20 }) });
     fc.assert(
       fc.property(fc.array(trip), (trips) => {
-        const shortest = new MinRoundTrip(100);
+        const shortest = new MinRoundTrip();
         const all: { atMs: number; ms: number }[] = [];
         let nowMs = 0;
         for (const { passedMs, ms } of trips) {
           nowMs += passedMs;
           shortest.add(nowMs, ms);
+          shortest.discardBefore(nowMs - 150);
           all.push({ atMs: nowMs, ms });
           const latest = all.filter(({ atMs }) => atMs >= nowMs - 100).map((one) => one.ms);
-          expect(shortest.minimum(nowMs)).to.equal(Math.min(...latest));
+          expect(shortest.minimum(nowMs - 100)).to.equal(Math.min(...latest));
         }
-        expect(shortest.minimum(nowMs + 101)).to.equal(undefined);
+        expect(shortest.minimum(nowMs + 1)).to.equal(undefined);
       }),
       { seed: 1 },
     );

@@ -4,9 +4,12 @@
  */
 
 import { expect } from 'chai';
+import { emptyBytes } from '../../../lib/base/bytes.ts';
 import { RedisError } from '../../../lib/base/errors.ts';
+import { noop } from '../../../lib/base/maybe-promise.ts';
 import { PeerHealth } from '../../../lib/cluster/membership/peer-health.ts';
 import { healthTickMs, PeerHealthCore } from '../../../lib/cluster/membership/peer-health-core.ts';
+import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
 import { PeerTransport } from '../../../lib/cluster/transport/peer-transport.ts';
 import { SimNetwork } from '../../sim/sim-network.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
@@ -130,13 +133,15 @@ describe('PeerHealth', () => {
       const health = new PeerHealth(transport, system, {
         silenceMs,
         ping: () => Buffer.from(host),
+        stateVersion: () => 0,
+        expectsPings: () => false,
         onPing: (member, body) => {
           if (refusing.has(host)) throw new RedisError('ERR not now');
           received.add(`${member}:${body}`);
         },
         onRefused: (reason) => events.push(`refused: ${reason}`),
       });
-      health.watch(othersOf(self));
+      health.setPeers(othersOf(self));
       health.onUp((member) => events.push(`${hosts[member]} up`));
       health.onDown((member) => events.push(`${hosts[member]} down`));
       return { transport, health, events, received };
@@ -208,13 +213,6 @@ describe('PeerHealth', () => {
     expect(statuses(1)).to.deep.equal(['up', 'up', 'down']);
   });
 
-  it('raises the smoothed latency gradually after a slow reply', () => {
-    const { health } = at(0);
-    const before = health.latencyMs(1);
-    health.observe(1, before + 80);
-    expect(health.latencyMs(1)).to.be.closeTo(before + 10, 0.001);
-  });
-
   it('does not suspect peers after a local process pause', async () => {
     const before = at(1).events.length;
     stopped = true;
@@ -239,14 +237,14 @@ describe('PeerHealth', () => {
     expect([...at(2).received]).to.include('1:b');
   });
 
-  it('monitors exactly the peers passed to the latest watch call', async () => {
+  it('monitors exactly the peers passed to the latest setPeers call', async () => {
     const { health, received, events } = at(0);
-    health.watch(new Map([[2, ids[2]?.toString('hex') ?? '']]));
+    health.setPeers(new Map([[2, ids[2]?.toString('hex') ?? '']]));
     expect(statuses(0)).to.deep.equal(['up', 'down', 'up']);
     received.clear();
     await time.advance(500);
     expect([...received]).to.deep.equal(['2:c']);
-    health.watch(othersOf(0));
+    health.setPeers(othersOf(0));
     expect(statuses(0)).to.deep.equal(['up', 'down', 'up']);
     await time.advance(300);
     expect(statuses(0)).to.deep.equal(['up', 'up', 'up']);
@@ -279,5 +277,120 @@ describe('PeerHealth', () => {
       .catch((error: unknown) => String(error));
     expect(outcome).to.match(/no member of this ring/);
     expect([...at(0).received].some((payload) => payload.endsWith(':x'))).to.equal(false);
+  });
+});
+
+describe('PeerHealth with 30 peers', () => {
+  const ids = Array.from({ length: 31 }, (_, index) => Buffer.alloc(20, index + 1));
+  const idOf = (member: number) => (ids[member] as Buffer).toString('hex');
+  const peers = [...ids.keys()].slice(1);
+  let time: VirtualTime;
+  let network: SimNetwork;
+  let transports: PeerTransport[];
+  let health: PeerHealth;
+  let version: number;
+  let oldRelease: number;
+  /** The members that have received a ping, in order. */
+  let pinged: number[];
+
+  const transportOf = (member: number) => transports[member] as PeerTransport;
+
+  beforeEach(async () => {
+    time = new VirtualTime(4);
+    network = new SimNetwork(time.timers(), time.stream('network'));
+    [version, oldRelease, pinged] = [0, -1, []];
+    transports = ids.map((_, member) => {
+      const transport = new PeerTransport(network.sockets(`n${member}`), time.system(), {
+        clusterName: 'carts',
+        secret: '',
+        binds: [`n${member}`],
+        port: 17_000,
+        maxFrameBytes: 1024,
+      });
+      transport.handle(peerKinds.read, () => emptyBytes);
+      if (member > 0)
+        transport.handle(peerKinds.ping, () => {
+          pinged.push(member);
+          return emptyBytes;
+        });
+      transport.dial({ host: 'n0', port: 17_000 });
+      return transport;
+    });
+    health = new PeerHealth(transportOf(0), time.system(), {
+      silenceMs,
+      ping: () => emptyBytes,
+      stateVersion: () => version,
+      expectsPings: (member) => member === oldRelease,
+      onPing: noop,
+      onRefused: noop,
+    });
+    health.setPeers(new Map(peers.map((member) => [member, idOf(member)])));
+    health.start();
+    for (const [member, id] of ids.entries()) await time.run(transportOf(member).start(id));
+    for (const member of peers) transportOf(0).dial({ host: `n${member}`, port: 17_000 });
+    await time.advance(2000);
+    pinged = [];
+  });
+
+  const timesPinged = (member: number) => pinged.filter((other) => other === member).length;
+  const read = (from: number, to: number) =>
+    transportOf(from).call(idOf(to), peerKinds.read, emptyBytes, 5000).listen(noop, noop);
+
+  /** Returns the peer whose routine ping is furthest away. */
+  async function justPinged(): Promise<number> {
+    await time.advance(150);
+    return pinged[0] as number;
+  }
+
+  it('pings ten idle peers per second, and each in turn', async () => {
+    await time.advance(3000);
+    expect(pinged).to.have.members(peers);
+  });
+
+  it('pings every peer once when its own state changes', async () => {
+    version += 1;
+    await time.advance(150);
+    expect([...new Set(pinged)]).to.have.members(peers);
+    await time.advance(850);
+    expect(pinged.length).to.be.at.most(peers.length + 10);
+  });
+
+  it('marks a frozen peer down within a second of the first request to it', async () => {
+    const member = await justPinged();
+    network.pause(`n${member}`);
+    read(0, member);
+    await time.advance(silenceMs + 100);
+    expect(health.status(member)).to.equal('down');
+  });
+
+  it('marks a peer down within a second if it freezes after sending a request', async () => {
+    const member = await justPinged();
+    read(member, 0);
+    await time.advance(50);
+    network.pause(`n${member}`);
+    await time.advance(silenceMs + 150);
+    expect(health.status(member)).to.equal('down');
+  });
+
+  it('does not ping a peer that keeps responding to requests', async () => {
+    const member = await justPinged();
+    for (let left = 200; left > 0; left -= 1) {
+      read(0, member);
+      await time.advance(5);
+    }
+    expect(timesPinged(member)).to.equal(1);
+  });
+
+  it('does not take an idle peer for a silent one', async () => {
+    const silent: number[] = [];
+    health.onSilent((member) => silent.push(member));
+    await time.advance(10_000);
+    expect(silent).to.deep.equal([]);
+  });
+
+  it('keeps pinging a member of an earlier release', async () => {
+    oldRelease = 5;
+    await time.advance(1000);
+    expect(timesPinged(5)).to.be.within(9, 11);
   });
 });

@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { Deferred } from '../../../lib/base/maybe-promise.ts';
+import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
 import type { PeerTransportOptions } from '../../../lib/cluster/transport/peer-transport.ts';
 import {
   describeCallFailure,
@@ -90,12 +91,51 @@ describe('peer links under faults', () => {
     });
   }
 
+  it('renews the clock token of an idle link before a timed request, in call order', async () => {
+    const [a, b] = await pair();
+    const received: (readonly [string, number, number])[] = [];
+    for (const kind of [peerKinds.forward, peerKinds.read])
+      b.transport.handle(kind, ({ body, ageMs, delayedMs = 0 }) => {
+        received.push([`${body}`, ageMs, delayedMs]);
+        return body;
+      });
+    await harness.time.advance(1500);
+    const calls = [a.request(b, 'first', peerKinds.forward), a.request(b, 'next', peerKinds.read)];
+    await harness.run(Promise.all(calls));
+    expect(received.map(([text]) => text)).to.deep.equal(['first', 'next']);
+    expect(Math.max(...received.flatMap(([, ...ms]) => ms))).to.be.below(100);
+  });
+
+  it('reports the whole delay of a timed request that waited for a stalled peer', async () => {
+    const [a, b] = await pair();
+    b.transport.handle(peerKinds.forward, ({ delayedMs }) => Buffer.from(`${delayedMs}`));
+    await harness.time.advance(1000);
+    harness.network.pause(hostOf(1));
+    const call = a.request(b, '', peerKinds.forward);
+    await harness.time.advance(700);
+    harness.network.resume(hostOf(1));
+    expect(Number(await harness.run(call))).to.be.within(700, 800);
+  });
+
+  it('never sends a timed request that has failed while waiting for a clock token', async () => {
+    const [a, b] = await pair();
+    let handled = 0;
+    b.transport.handle(peerKinds.forward, () => Buffer.of(++handled));
+    await harness.time.advance(1000);
+    harness.network.pause(hostOf(1));
+    expect(await harness.run(a.failure(b, peerKinds.forward, 500))).to.equal('unreachable');
+    harness.network.resume(hostOf(1));
+    expect(await harness.run(a.request(b, 'later'))).to.equal('later');
+    expect(handled).to.equal(0);
+  });
+
   it('keeps a silent link open for the configured silence timeout', async () => {
     const [a, b] = await pair({ silenceMs: 20_000 });
     cutBoth(0, 1);
-    await harness.time.advance(18_000);
+    void a.failure(b, 1);
+    await harness.time.advance(19_000);
     expect(a.transport.isConnected(b.peerId)).to.equal(true);
-    await harness.time.advance(3000);
+    await harness.time.advance(2000);
     expect(a.transport.isConnected(b.peerId)).to.equal(false);
   });
 

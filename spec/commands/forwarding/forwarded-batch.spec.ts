@@ -11,6 +11,8 @@ import type { Session } from '../../../lib/commands/session/session.ts';
 import { sha1 } from '../../../lib/redis/lua/sha1.ts';
 import { FakeNode } from '../../support/fake-node.ts';
 
+const noQuorum = '-UNAVAILABLE too few owners of a key in this transaction are reachable';
+
 /** Two nodes of one ring. The peer coordinates the keys passed to the constructor. */
 class TwoNodeRing {
   readonly home = new FakeNode({ n: 3 });
@@ -165,13 +167,12 @@ describe('EXEC in a multi-node ring', () => {
     expect(pair.peers).to.deep.equal([]);
   });
 
-  it('runs locally when the keys have no common coordinator', async () => {
+  it('runs key by key when no node can run the transaction, unless it watches a key', async () => {
     const pair = new TwoNodeRing('p');
-    await pair.run('watch h');
     expect(await pair.exec('SET p 1', 'SET h 1', 'GET p')).to.deep.equal(['+OK', '+OK', '1']);
     await pair.run('watch h');
-    await pair.home.run(pair.home.connect(), 'SET h 2');
-    expect(await pair.exec('SET p 2')).to.equal('*nil');
+    expect(await pair.exec('SET p 2')).to.equal(noQuorum);
+    expect(await pair.home.run(pair.home.connect(), 'GET p')).to.equal('1');
     expect(pair.peers).to.deep.equal([]);
   });
 
@@ -231,12 +232,10 @@ describe('MSETNX in a multi-node ring', () => {
     expect(pair.peers).to.deep.equal(['n2', 'n2']);
   });
 
-  it('returns CROSSSLOT and writes nothing when the keys have no common coordinator', async () => {
+  it('is refused and writes nothing when no node can run it', async () => {
     const pair = new TwoNodeRing('p');
-    const crossSlot =
-      '-CROSSSLOT no node owns all keys of this command: upgrade all members, or use a {hash tag}';
-    expect(await pair.run('MSETNX p 1 here 2')).to.equal(crossSlot);
-    expect(await pair.exec('MSETNX p 1 here 2')).to.deep.equal([crossSlot]);
+    expect(await pair.run('MSETNX p 1 here 2')).to.equal(noQuorum);
+    expect(await pair.exec('MSETNX p 1 here 2')).to.deep.equal([noQuorum]);
     expect(await pair.run('EXISTS p here')).to.equal(0);
   });
 

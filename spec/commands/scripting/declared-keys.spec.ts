@@ -203,7 +203,7 @@ describe('declared keys of a script', () => {
       const calls: Buffer[][] = [];
       const script = analyzer.scripts.add(Buffer.from(source), 'evaluated');
       const call = (args: Buffer[]): number => Math.sign(calls.push(args));
-      script.run({ keys, argv, seed: 0, call, checkpoint: () => undefined });
+      script.run({ keys, argv, seed: 0, call, checkLimits: () => undefined });
       for (const args of calls) {
         const entry = analyzer.commands.find(args);
         expect(entry?.fullName).to.not.be.oneOf(['publish', 'flushall']);

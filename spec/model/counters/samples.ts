@@ -22,16 +22,16 @@ export const sampleCounters: readonly Counter[] = [
         since: 5,
         latest: tally(9, -258n),
         floor: tally(6, -1),
-        checkpoint: tally(7, 2 ** 40),
+        outageMark: tally(7, 2 ** 40),
       },
-      { actor: 2, since: 6, latest: tally(8, 5n), floor: tally(8, 5n), checkpoint: undefined },
+      { actor: 2, since: 6, latest: tally(8, 5n), floor: tally(8, 5n), outageMark: undefined },
     ],
   },
   {
     ...emptyCounter,
     type: counterType.score,
     shares: [
-      { actor: 3, since: 1, latest: tally(2, 0.5), floor: zeroTally, checkpoint: zeroTally },
+      { actor: 3, since: 1, latest: tally(2, 0.5), floor: zeroTally, outageMark: zeroTally },
     ],
   },
 ];

@@ -68,8 +68,8 @@ export function encodeResp(reply: Reply, protocol: Protocol): string {
   return Buffer.concat(writer.take()).toString('latin1');
 }
 
-/** Returns a checkpoint that throws once the given CPU time has been used. */
-export function cpuLimitCheckpoint(milliseconds: number): () => void {
+/** Returns a limit check that throws once the given CPU time has been used. */
+export function cpuLimitCheck(milliseconds: number): () => void {
   const before = process.cpuUsage();
   return () => {
     if (process.cpuUsage(before).user > milliseconds * 1000)
@@ -130,7 +130,7 @@ export function runLocalScript(source: string, overrides: Partial<ScriptRun> = {
     argv: argv.map(latin1),
     seed: 0,
     call: stubCommands(),
-    checkpoint: cpuLimitCheckpoint(timeMs),
+    checkLimits: cpuLimitCheck(timeMs),
     ...overrides,
   });
 }

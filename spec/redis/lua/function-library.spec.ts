@@ -6,7 +6,7 @@ import type { FunctionLibrary } from '../../../lib/redis/lua/host.ts';
 import { ErrorReply } from '../../../lib/redis/resp/reply.ts';
 import { describeIfInstalled } from '../../support/server-process.ts';
 import {
-  cpuLimitCheckpoint,
+  cpuLimitCheck,
   encodeResp,
   normalizeScriptReply,
   RedisEngine,
@@ -74,7 +74,7 @@ const [key, argument] = ['k', 'a'];
 function localReplies(source: string): string {
   let library: FunctionLibrary;
   try {
-    library = loadLibrary(Buffer.from(source), cpuLimitCheckpoint(2000));
+    library = loadLibrary(Buffer.from(source), cpuLimitCheck(2000));
   } catch (error) {
     if (error instanceof RedisError) return encodeResp(new ErrorReply(error.message), 2);
     throw error;
@@ -84,7 +84,7 @@ function localReplies(source: string): string {
     argv: [Buffer.from(argument)],
     seed: 0,
     call: stubCommands(),
-    checkpoint: cpuLimitCheckpoint(2000),
+    checkLimits: cpuLimitCheck(2000),
   });
   return encodeResp(Buffer.from(library.name), 2) + encodeResp(reply, 2);
 }
@@ -118,7 +118,7 @@ describeIfInstalled('redis-server', 'function libraries compared with redis-serv
 describe('function library', () => {
   it('exposes the library name and the description and flags of each function', () => {
     const source = `${register}{function_name = 'f', ${callback}, description = 'one', flags = {'no-writes'}}`;
-    const library = loadLibrary(Buffer.from(source), cpuLimitCheckpoint(2000));
+    const library = loadLibrary(Buffer.from(source), cpuLimitCheck(2000));
     const found = library.functions.get('f');
     expect(library.name).to.equal('lib');
     expect(found?.description).to.equal('one');
@@ -127,8 +127,8 @@ describe('function library', () => {
 
   it('resets library state before every call', () => {
     const source = `${shebang}local n = 0 redis.register_function('f', function() n = n + 1 return n end)`;
-    const library = loadLibrary(Buffer.from(source), cpuLimitCheckpoint(2000));
-    const run = { keys: [], argv: [], seed: 0, call: () => null, checkpoint: () => {} };
+    const library = loadLibrary(Buffer.from(source), cpuLimitCheck(2000));
+    const run = { keys: [], argv: [], seed: 0, call: () => null, checkLimits: () => {} };
     expect([library.run('f', run), library.run('f', run)]).to.deep.equal([1, 1]);
   });
 });

@@ -1,6 +1,6 @@
 /**
  * Checks that every script terminates, either with its own error or because the host aborts it at a
- * checkpoint. An operation that fails to consume fuel would hang these tests.
+ * limit check. An operation that fails to consume fuel would hang these tests.
  */
 import { expect } from 'chai';
 import fc from 'fast-check';
@@ -9,7 +9,7 @@ import { runLocalScript } from './engines.ts';
 
 class Halt extends Error {}
 
-/** Number of checkpoints that a script may pass before it is aborted. */
+/** Number of limit checks that a script may pass before it is aborted. */
 const checks = 10;
 
 function haltAfter(max: number): () => void {
@@ -23,7 +23,7 @@ function haltAfter(max: number): () => void {
 /** Returns the script's reply, or `halted` if the host had to abort it. */
 function outcomeOf(source: string): ScriptReply | 'halted' {
   try {
-    return runLocalScript(source, { checkpoint: haltAfter(checks) });
+    return runLocalScript(source, { checkLimits: haltAfter(checks) });
   } catch (error) {
     if (error instanceof Halt) return 'halted';
     throw error;
@@ -100,7 +100,7 @@ const endless = [
 ];
 
 /**
- * Each expression processes a megabyte, so a hundred evaluations must reach the checkpoint limit.
+ * Each expression processes a megabyte, so a hundred evaluations must reach the maximum number of checks.
  */
 const onLongStrings = [
   'redis.log(0, s)',
@@ -241,7 +241,7 @@ describe('script resource limits', () => {
         return recursion(2000);
       };
       try {
-        runLocalScript(source, { call, checkpoint: haltAfter(50) });
+        runLocalScript(source, { call, checkLimits: haltAfter(50) });
       } catch (error) {
         expect(error, source).to.be.instanceOf(Halt);
       }

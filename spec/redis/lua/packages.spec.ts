@@ -12,7 +12,7 @@ import { RateLimiterRedis } from 'rate-limiter-flexible';
 import { compileScript } from '../../../lib/redis/lua/script.ts';
 import { ScriptAnalyzer } from '../../commands/scripting/script-analyzer.ts';
 import { describeIfInstalled, useRedis } from '../../support/server-process.ts';
-import { cpuLimitCheckpoint, encodeResp } from './engines.ts';
+import { cpuLimitCheck, encodeResp } from './engines.ts';
 import { ScriptRecorder, type ScriptRecording } from './recorder.ts';
 
 /** Reruns a recorded script on our engine and returns its encoded reply. */
@@ -29,7 +29,7 @@ function replay({ source, keys, argv, calls, protocol }: ScriptRecording): strin
     argv,
     seed: 0,
     call,
-    checkpoint: cpuLimitCheckpoint(2000),
+    checkLimits: cpuLimitCheck(2000),
   });
   expect(count, 'commands called').to.equal(calls.length);
   return encodeResp(reply, protocol);

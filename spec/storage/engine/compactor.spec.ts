@@ -27,7 +27,7 @@ function createHarness({
     if (failure !== undefined) throw failure;
     ranges.push(range);
   };
-  const storage = { compact, checkpoint: async () => {}, sizeBytes: async () => 100 * mb };
+  const storage = { compact, consolidate: async () => {}, sizeBytes: async () => 100 * mb };
   const background = { slice: async () => {} };
   const compactor = new Compactor(storage, system, {
     background,

@@ -32,7 +32,7 @@ const system = createRealSystem(silentLog);
  * freed externally.
  */
 class BackloggedStorage extends LevelStorage {
-  override async checkpointBytes(): Promise<number> {
+  override async consolidationBytes(): Promise<number> {
     return Number.POSITIVE_INFINITY;
   }
 }

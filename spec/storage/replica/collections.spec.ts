@@ -9,6 +9,7 @@ import {
   CollectionManager,
   type CollectionManagerOptions,
 } from '../../../lib/storage/replica/collections/collection-manager.ts';
+import { VirtualTime } from '../../sim/virtual-time.ts';
 import { ReplicaHarness, recordKeyOf } from './replica-harness.ts';
 
 const maxBytes = 100_000;
@@ -17,6 +18,7 @@ const maxBytes = 100_000;
 function emptyCollections(): CollectionManager {
   const flushed = FlushTimestamps.none(1);
   const options: Partial<CollectionManagerOptions> = {
+    system: new VirtualTime(1).system(),
     maxBytes,
     flushed: () => flushed,
     mayHoldElements: () => false,

@@ -20,11 +20,6 @@ export const brokenBuilds: readonly Mutant[] = [
         find: 'this.#w = w;',
         replace: 'this.#w = Math.min(1, w);',
       },
-      {
-        file: 'lib/replication/pipeline/commit/quorum-commit.ts',
-        find: 'Math.min(this.#w, this.#owners.length)',
-        replace: 'Math.min(1, this.#w)',
-      },
     ],
   },
   {
@@ -33,8 +28,8 @@ export const brokenBuilds: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/handoff/hinted-handoff.ts',
-        find: 'await pushRecordDurably(this.#deps, recordKey, record, to);',
-        replace: 'await pushRecordDurably(this.#deps, recordKey, record, to.slice(0, 0));',
+        find: 'await pushTransactionDurably(this.#deps, batch, to);',
+        replace: 'await pushTransactionDurably(this.#deps, batch, to.slice(0, 0));',
       },
     ],
   },

@@ -2,12 +2,12 @@
  * Execution state of the running script. It is a singleton because only one script runs at a time.
  *
  * Every loop iteration, call, pattern step and allocated byte consumes fuel. When the fuel runs
- * out, the host's checkpoint decides whether the script may continue. Any operation that uses time
+ * out, the host's limit check decides whether the script may continue. Any operation that uses time
  * or memory without consuming fuel can hang the server.
  */
 import type { LuaChunk } from './chunk.ts';
 
-/** Fuel units between checkpoints, equivalent to at most about a millisecond. */
+/** Fuel units between limit checks, equivalent to at most about a millisecond. */
 const stepsPerCheck = 50_000;
 /** Number of bytes that can be processed for one unit of fuel. */
 const bytesPerStep = 32;
@@ -23,7 +23,7 @@ export const maxLuaStringBytes = 64 * 1024 * 1024;
 export const maxTableEntries = 2 ** 25;
 
 class Machine {
-  /** Fuel remaining until the next checkpoint. */
+  /** Fuel remaining until the next limit check. */
   fuel = 0;
   /** Current stack usage in words. */
   depth = 0;
@@ -46,9 +46,9 @@ class Machine {
   nested = 0;
   /** True if every frame between `resume` and the running code can yield. */
   mayPause = false;
-  checkpoint: () => void = () => {};
+  checkLimits: () => void = () => {};
 
-  start(chunk: LuaChunk, seedSource: Machine['seedSource'], checkpoint: () => void): void {
+  start(chunk: LuaChunk, seedSource: Machine['seedSource'], checkLimits: () => void): void {
     this.fuel = stepsPerCheck;
     this.depth = 0;
     this.random = undefined;
@@ -60,19 +60,19 @@ class Machine {
     this.coroutine = undefined;
     this.nested = 0;
     this.mayPause = false;
-    this.checkpoint = checkpoint;
+    this.checkLimits = checkLimits;
   }
 }
 
 export const machine = new Machine();
 
 /**
- * Calls the host's checkpoint and refills the fuel. If the host throws, the fuel stays empty, so
+ * Calls the host's limit check and refills the fuel. If the host throws, the fuel stays empty, so
  * every later step checks again.
  */
 export function refuel(): void {
   machine.fuel = 0;
-  machine.checkpoint();
+  machine.checkLimits();
   machine.fuel = stepsPerCheck;
 }
 

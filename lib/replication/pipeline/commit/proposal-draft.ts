@@ -20,13 +20,13 @@ import type { PayloadSection } from '../../ordered/payload.ts';
 import { encodePayload, proposalReceiptId } from '../../ordered/payload.ts';
 import { maxReceiptBytes, writeReceipt } from '../../ordered/receipt-log.ts';
 import { encodePop, readPop } from '../../pops/pop-messages.ts';
-import type { UnackedPop } from '../../transactions/transaction.ts';
 import { commitStatus, decodeCommits, encodeCommit } from '../../replicator/commit-messages.ts';
 import type { CommitServiceDeps } from '../../replicator/commit-service.ts';
 import { storeTransactions } from '../../replicator/commit-service.ts';
+import type { UnackedPop } from '../../transactions/transaction.ts';
 import { ErrorResult } from '../execute/execution.ts';
-import type { OrderedBatch } from './ordered-batch.ts';
 import type { WriteRequest } from '../requests/write-request.ts';
+import type { OrderedBatch } from './ordered-batch.ts';
 
 interface DraftDeps {
   readonly replica: Replica;
@@ -111,7 +111,7 @@ function addReceipt(
   if (identity === undefined || request.isReadOnly) return;
   const isError = value instanceof ErrorResult;
   const bytes = isError
-    ? Buffer.from(refusalText(value.error) ?? 'ERR the request failed')
+    ? Buffer.from(refusalText(value.error) ?? 'ERR internal error on the coordinator; see its log')
     : request.encodeResult(value, pop);
   if (bytes !== undefined && bytes.length <= maxReceiptBytes)
     writeReceipt(writer, identity, isError ? 'error' : 'result', bytes);

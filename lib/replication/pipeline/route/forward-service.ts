@@ -11,6 +11,7 @@ import { addListener, Deferred, isPromise } from '../../../base/maybe-promise.ts
 import type { System } from '../../../base/runtime/interfaces.ts';
 import type { InFlight } from '../../../cluster/leadership/in-flight.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
+import { maxTokenAgeMs } from '../../../cluster/transport/limits.ts';
 import type { PeerRequest, Transport } from '../../../cluster/transport/transport.ts';
 import { refusalText } from '../../../cluster/transport/transport.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
@@ -52,9 +53,6 @@ export type RunCommands = (
   policy?: QuorumPolicy,
 ) => MaybePromise<Buffer>;
 
-/** Allowed error in the measured age of a message, whose clock token may be a ping interval old. */
-const tokenAgeMs = 300;
-
 export class ForwardService {
   readonly #deps: ForwardServiceDeps;
   readonly #pipeline: Submitter;
@@ -72,7 +70,7 @@ export class ForwardService {
     if (leadership.mayHaveBeenRetried(message.delayedMs)) throw new NotCoordinator();
     const requests = decodeForwardedRequests(pooledCopy(message.body));
     if (requests.length === 0) return emptyBytes;
-    const sentAtMs = system.clock.monotonicMs() - Math.max(0, message.ageMs - tokenAgeMs);
+    const sentAtMs = system.clock.monotonicMs() - Math.max(0, message.ageMs - maxTokenAgeMs);
     const earliestMs = system.clock.monotonicMs() - message.ageMs;
     const submitAll = (): MaybePromise<Buffer> => {
       const results = new ResultStream(transport, message, requests.length);

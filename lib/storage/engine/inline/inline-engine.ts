@@ -262,12 +262,12 @@ export class InlineEngine implements StorageEngine {
     return this.#engine.compact(range);
   }
 
-  checkpoint(): Promise<void> {
-    return this.#engine.checkpoint();
+  consolidate(): Promise<void> {
+    return this.#engine.consolidate();
   }
 
-  checkpointBytes(): Promise<number> {
-    return this.#engine.checkpointBytes();
+  consolidationBytes(): Promise<number> {
+    return this.#engine.consolidationBytes();
   }
 
   sizeBytes(): Promise<number> {

@@ -76,11 +76,11 @@ const maxEngineLogBytes = 1024 * 1024;
 /** LevelDB compacts level 1 until it is below this size. */
 const maxLevelOneBytes = 10 * 1024 * 1024;
 /**
- * Number of polls without progress after which a checkpoint stops waiting, in case the compaction
+ * Number of polls without progress after which a consolidation stops waiting, in case the compaction
  * has failed.
  */
-const maxCheckpointPolls = 200;
-const checkpointPollMs = 5;
+const maxConsolidationPolls = 200;
+const consolidationPollMs = 5;
 
 export class LevelStorage implements StorageEngine {
   readonly files: DataFiles;
@@ -237,18 +237,18 @@ export class LevelStorage implements StorageEngine {
   }
 
   /** Every table of level 0 has batch rows, so compacting those empties the level. */
-  async checkpoint(): Promise<void> {
+  async consolidate(): Promise<void> {
     await this.compact(familyRange('batch'));
     let bytes = this.#upperLevelBytes();
-    for (let polls = 0; bytes > maxLevelOneBytes && polls < maxCheckpointPolls; polls += 1) {
-      await sleepFor(this.#system.timers, checkpointPollMs);
+    for (let polls = 0; bytes > maxLevelOneBytes && polls < maxConsolidationPolls; polls += 1) {
+      await sleepFor(this.#system.timers, consolidationPollMs);
       const before = bytes;
       bytes = this.#upperLevelBytes();
       if (bytes < before) polls = 0;
     }
   }
 
-  async checkpointBytes(): Promise<number> {
+  async consolidationBytes(): Promise<number> {
     const engineFiles = new DiskFiles(this.#levelDirectory);
     const logs = (await engineFiles.names()).filter((name) => name.endsWith('.log'));
     return (await totalBytes(engineFiles, logs)) + this.#upperLevelBytes();

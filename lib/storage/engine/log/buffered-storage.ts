@@ -257,17 +257,17 @@ export class BufferedStorage implements Storage {
     }
   }
 
-  async checkpoint(): Promise<void> {
+  async consolidate(): Promise<void> {
     const { log, flusher } = this.#requireOpen();
     if (!this.#isWriting) log.rotate();
     await flusher.flushed();
     await flusher.trimLog();
-    await this.#engine.checkpoint();
+    await this.#engine.consolidate();
   }
 
   /** Buffered rows are written twice more: to the engine's log, and to its tables. */
-  async checkpointBytes(): Promise<number> {
-    return 2 * this.#requireOpen().buffer.usedBytes + (await this.#engine.checkpointBytes());
+  async consolidationBytes(): Promise<number> {
+    return 2 * this.#requireOpen().buffer.usedBytes + (await this.#engine.consolidationBytes());
   }
 
   async sizeBytes(): Promise<number> {

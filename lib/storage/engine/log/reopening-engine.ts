@@ -110,12 +110,12 @@ export class ReopeningEngine implements Storage {
     return this.#call(async () => this.#engine.convertRows?.() ?? false);
   }
 
-  checkpoint(): Promise<void> {
-    return this.#call(() => this.#engine.checkpoint());
+  consolidate(): Promise<void> {
+    return this.#call(() => this.#engine.consolidate());
   }
 
-  checkpointBytes(): Promise<number> {
-    return this.#engine.checkpointBytes();
+  consolidationBytes(): Promise<number> {
+    return this.#engine.consolidationBytes();
   }
 
   sizeBytes(): Promise<number> {
