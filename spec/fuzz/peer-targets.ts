@@ -54,6 +54,12 @@ import {
   writeLeafSummary,
 } from '../../lib/replication/antientropy/sync-messages.ts';
 import {
+  decodeTransferPage,
+  decodeTransferRequest,
+  encodeTransferPage,
+  encodeTransferRequest,
+} from '../../lib/replication/handoff/transfer-messages.ts';
+import {
   decodeHint,
   decodeReplicate,
   decodeReplicateResponse,
@@ -78,12 +84,6 @@ import {
   encodeScan,
   encodeScanPage,
 } from '../../lib/replication/scans/ring-scan.ts';
-import {
-  decodeTransferPage,
-  decodeTransferRequest,
-  encodeTransferPage,
-  encodeTransferRequest,
-} from '../../lib/replication/handoff/transfer-messages.ts';
 import { FlushTimestamps } from '../../lib/storage/records/flush-timestamps.ts';
 import { KeyLocator, type RecordKey } from '../../lib/storage/records/record-key.ts';
 import type { Replica } from '../../lib/storage/replica/replica.ts';

@@ -5,9 +5,12 @@ import { ByteWriter } from '../../lib/base/byte-writer.ts';
 import { emptyBytes } from '../../lib/base/bytes.ts';
 import { StoreError } from '../../lib/base/errors.ts';
 import { plainSibling, siblingKind } from '../../lib/model/causal/record.ts';
+import {
+  decodeLeaseRequest,
+  encodeLeaseRequest,
+} from '../../lib/replication/locks/lease-messages.ts';
 import type { UpdateResult } from '../../lib/replication/operations/coordinator.ts';
 import { quorumPolicy } from '../../lib/replication/operations/quorum-policy.ts';
-import { decodeCommits, encodeCommit } from '../../lib/replication/replicator/commit-messages.ts';
 import type {
   ForwardedKeyWrite,
   ForwardedRequest,
@@ -20,12 +23,6 @@ import {
   readForwardedResult,
   writeForwardedResult,
 } from '../../lib/replication/pipeline/requests/forward-messages.ts';
-import type { LeafQuery } from '../../lib/replication/reads/leaf-checks.ts';
-import { decodeLeafQueries } from '../../lib/replication/reads/leaf-checks.ts';
-import {
-  decodeLeaseRequest,
-  encodeLeaseRequest,
-} from '../../lib/replication/locks/lease-messages.ts';
 import type { PopEntry, RelayedPopAcks } from '../../lib/replication/pops/pop-messages.ts';
 import {
   decodeRelayedPopAcks,
@@ -33,6 +30,9 @@ import {
   encodeRelayedPopAcks,
   readPop,
 } from '../../lib/replication/pops/pop-messages.ts';
+import type { LeafQuery } from '../../lib/replication/reads/leaf-checks.ts';
+import { decodeLeafQueries } from '../../lib/replication/reads/leaf-checks.ts';
+import { decodeCommits, encodeCommit } from '../../lib/replication/replicator/commit-messages.ts';
 import { readMark, withMark } from '../../lib/storage/records/provisional-mark.ts';
 import { encodeForwardedRequests, rowOf } from '../replication/pipeline/pipeline-harness.ts';
 import {

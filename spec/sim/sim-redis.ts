@@ -1,10 +1,10 @@
 /** A model of a Redis primary that holds lists and serves PSYNC to simulated nodes. */
 
 import { sleepFor, type Timers } from '../../lib/base/runtime/interfaces.ts';
-import { SourceError, type SourceSocket } from '../../lib/server/live-import/source-link.ts';
 import { AofReader } from '../../lib/redis/rdb/aof-reader.ts';
 import { encodeDump } from '../../lib/redis/rdb/dump.ts';
 import { DumpFileWriter } from '../../lib/redis/rdb/dump-file.ts';
+import { SourceError, type SourceSocket } from '../../lib/server/live-import/source-link.ts';
 import type { SeededRandom } from './seeded-random.ts';
 
 export const sourceKeys = ['a', 'b', 'c', 'd', 'e', 'f'];

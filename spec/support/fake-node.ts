@@ -19,11 +19,10 @@ import type {
   Ring,
   RingChanges,
 } from '../../lib/commands/core/deps.ts';
+import { ValueTransfers } from '../../lib/commands/core/value-transfers.ts';
 import { aclCatalogue } from '../../lib/commands/dispatch/catalogue.ts';
 import { Dispatcher } from '../../lib/commands/dispatch/dispatcher.ts';
 import { commandTable } from '../../lib/commands/dispatch/table.ts';
-import { SaveManager } from '../../lib/storage/dumps/saves.ts';
-import { ValueTransfers } from '../../lib/commands/core/value-transfers.ts';
 import type { Client, ClientUsage, TrafficCounters } from '../../lib/commands/session/clients.ts';
 import { Session } from '../../lib/commands/session/session.ts';
 import { UserRegistry } from '../../lib/commands/session/users.ts';
@@ -48,6 +47,7 @@ import {
 } from '../../lib/redis/resp/reply.ts';
 import { ClientRegistry } from '../../lib/server/clients/client-registry.ts';
 import { Config } from '../../lib/server/config/config.ts';
+import { SaveManager } from '../../lib/storage/dumps/saves.ts';
 import { SimFiles } from '../sim/sim-files.ts';
 import { createLocalWaits } from './local-waits.ts';
 import { ManualTime } from './manual-time.ts';

@@ -6,7 +6,7 @@
 import type { System, Timer, WorkerStatus } from './interfaces.ts';
 
 /** Performs one round. Returns undefined if it has finished already, or had nothing to do. */
-export type WorkerRound = () => PromiseLike<unknown> | undefined | void;
+export type WorkerRound = (() => PromiseLike<unknown> | undefined) | (() => void);
 
 export type WorkerSystem = Pick<System, 'clock' | 'timers' | 'workers'>;
 

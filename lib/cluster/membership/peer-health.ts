@@ -40,7 +40,7 @@ export interface PeerHealthOptions {
 const pingPeriodMs = 100;
 const pingTimeoutMs = 1000;
 /** How long two nodes watch each other after a foreground request. */
-const watchAfterUseMs = 1000;
+const watchAfterUseMs = 200;
 /** A sample's weight in the smoothed round-trip time is its share of this period, within limits. */
 const smoothingMs = 800;
 const [minSampleWeight, maxSampleWeight] = [1 / 8, 1 / 2];

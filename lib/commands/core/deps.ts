@@ -12,6 +12,7 @@ import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { PlannedChange } from '../../cluster/membership/ring-changes.ts';
 import type { Refusal } from '../../cluster/membership/serving-state.ts';
 import type { PubSub } from '../../cluster/pubsub/pubsub.ts';
+import type { ScriptExchange } from '../../cluster/scripts/script-exchange.ts';
 import type { MasterElection } from '../../cluster/sentinel/master-election.ts';
 import type { ImportReport, RingReport } from '../../cluster/status/ring-report.ts';
 import type { ContextCodec } from '../../model/causal/context.ts';
@@ -19,22 +20,21 @@ import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import type { TransferPlan } from '../../model/ring/layout-changes.ts';
 import type { SlotMap } from '../../model/ring/slot-map.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
-import type { Coordinator } from '../../replication/operations/coordinator.ts';
+import type { KeyWaits } from '../../replication/blocking/key-waits.ts';
 import type { MemoryLimit } from '../../replication/eviction/memory-limit.ts';
 import type { DataSize } from '../../replication/eviction/policy.ts';
-import type { KeyWaits } from '../../replication/blocking/key-waits.ts';
-import type { ScriptExchange } from '../../cluster/scripts/script-exchange.ts';
-import type { TransactionManager } from '../../replication/transactions/transaction.ts';
+import type { Coordinator } from '../../replication/operations/coordinator.ts';
 import type { UnackedPops } from '../../replication/pops/unacked-pops.ts';
-import type { DataFiles } from '../../storage/engine/storage.ts';
+import type { TransactionManager } from '../../replication/transactions/transaction.ts';
 import type { SaveManager } from '../../storage/dumps/saves.ts';
-import type { ValueTransfers } from './value-transfers.ts';
+import type { DataFiles } from '../../storage/engine/storage.ts';
 import type { LibraryNameStore } from '../script-cache/function-cache.ts';
 import type { Clients, TrafficCounters } from '../session/clients.ts';
 import type { Session } from '../session/session.ts';
 import type { UserRegistry } from '../session/users.ts';
 import type { Settings } from '../settings/settings.ts';
 import type { BulkLimits } from './bulk-limits.ts';
+import type { ValueTransfers } from './value-transfers.ts';
 
 /** A ring member as reported by DYN.RING STATUS and CLUSTER. */
 export interface MemberView extends Member {

@@ -26,11 +26,7 @@ import {
   SnapshotTransfer,
 } from '../collections/snapshot-transfer.ts';
 import type { Command, CommandContext, Handler } from '../core/command.ts';
-import {
-  finalCursor,
-  formatTransferCursor,
-  parseTransferCursor,
-} from '../core/value-transfers.ts';
+import { finalCursor, formatTransferCursor, parseTransferCursor } from '../core/value-transfers.ts';
 import { lookUpAny } from '../keyspace/access.ts';
 import { HashView } from '../keyspace/hash-view.ts';
 import { firstArgumentKey } from '../metadata/command-metadata.ts';

@@ -11,10 +11,7 @@ import { sleepFor } from '../../base/runtime/interfaces.ts';
 import { yieldToEventLoop } from '../../base/runtime/time-slicing.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
-import {
-  type KeyScanPage,
-  maxScanPageKeys,
-} from '../../replication/operations/coordinator.ts';
+import { type KeyScanPage, maxScanPageKeys } from '../../replication/operations/coordinator.ts';
 import type { Transaction } from '../../replication/transactions/transaction.ts';
 import { scanCursorStep } from '../../storage/engine/keys.ts';
 import type { Command, CommandContext, Handler } from '../core/command.ts';

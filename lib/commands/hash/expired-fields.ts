@@ -3,9 +3,9 @@ import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { DatabaseKey } from '../../replication/transactions/transaction.ts';
 import { notifyCollectionChanged } from '../collections/elements.ts';
 import type { CommandContext } from '../core/command.ts';
-import { withNewSession } from '../replay/internal-context.ts';
 import { HashView } from '../keyspace/hash-view.ts';
 import { hashEvent } from '../notifications/notifier.ts';
+import { withNewSession } from '../replay/internal-context.ts';
 import { contextInTransaction } from '../transactions/atomic-handler.ts';
 
 /** One transaction removes at most this many fields individually, so that clients get their turn. */

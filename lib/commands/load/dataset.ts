@@ -4,9 +4,9 @@ import { RedisError } from '../../base/errors.ts';
 import { ErrorReply } from '../../redis/resp/reply.ts';
 import { maxScanPageKeys } from '../../replication/operations/coordinator.ts';
 import type { Command, CommandContext } from '../core/command.ts';
-import { readStoredLibraries } from '../scripting/libraries.ts';
 import { runInternal } from '../replay/internal-batch.ts';
 import { buildRequest } from '../replay/replay-table.ts';
+import { readStoredLibraries } from '../scripting/libraries.ts';
 
 function allDatabases({ deps }: CommandContext): readonly number[] {
   return Array.from({ length: deps.settings.number('databases') }, (_, db) => db);

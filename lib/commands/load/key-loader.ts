@@ -10,7 +10,6 @@ import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
 import type { CommandContext } from '../core/command.ts';
 import type { CommandDeps, LoadProgress } from '../core/deps.ts';
 import { quoteArgument } from '../diagnostics/request-format.ts';
-import { compileNewLibrary } from '../scripting/libraries.ts';
 import {
   batchGroupOf,
   maxBatchBytes,
@@ -20,6 +19,7 @@ import {
 } from '../replay/internal-batch.ts';
 import { type Args, buildRequest } from '../replay/replay-table.ts';
 import { LoadError, type SourcePart } from '../replay/source-reader.ts';
+import { compileNewLibrary } from '../scripting/libraries.ts';
 
 /** How many unsupported keys an error names, and how much of each name it shows. */
 const maxNamedKeys = 20;

@@ -7,12 +7,12 @@ import { OptionReader } from '../protocol/arguments.ts';
 import { toErrorReply } from '../protocol/errors.ts';
 import { replayAof } from '../replay/aof-replay.ts';
 import type { AofSupport } from '../replay/aof-support.ts';
-import { flushDataset } from './dataset.ts';
-import { EvictionWatch } from './eviction-watch.ts';
 import { createInternalContext } from '../replay/internal-context.ts';
-import { checkDump, KeyLoader } from './key-loader.ts';
 import type { Source } from '../replay/source-reader.ts';
 import { LoadError, readSource, type SourcePart } from '../replay/source-reader.ts';
+import { flushDataset } from './dataset.ts';
+import { EvictionWatch } from './eviction-watch.ts';
+import { checkDump, KeyLoader } from './key-loader.ts';
 import { type SourceChoice, selectSource } from './source-selection.ts';
 import { takeUpload } from './uploads.ts';
 

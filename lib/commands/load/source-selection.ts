@@ -10,10 +10,10 @@ import { RedisError } from '../../base/errors.ts';
 import { createdAtMs, isOwnDumpFile } from '../../redis/rdb/dump-file.ts';
 import type { DirectoryEntry } from '../../storage/engine/level/disk-files.ts';
 import type { CommandDeps } from '../core/deps.ts';
-import { parseManifest } from './aof-manifest.ts';
 import type { AofSupport } from '../replay/aof-support.ts';
 import { scratchDirectory } from '../replay/aof-support.ts';
 import { fileError, LoadError, readSource, type Source } from '../replay/source-reader.ts';
+import { parseManifest } from './aof-manifest.ts';
 
 export type SourceChoice = Source['format'] | 'newest' | { readonly path: string };
 

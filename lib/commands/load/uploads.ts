@@ -4,8 +4,8 @@ import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import type { Command, Handler } from '../core/command.ts';
 import { argument, parseClampedInteger } from '../protocol/arguments.ts';
-import type { Session } from '../session/session.ts';
 import { TemporaryFile } from '../replay/temporary-file.ts';
+import type { Session } from '../session/session.ts';
 
 interface Upload {
   readonly file: TemporaryFile;

@@ -12,14 +12,14 @@ import { yieldToEventLoop } from '../../base/runtime/time-slicing.ts';
 import { DumpFileWriter } from '../../redis/rdb/dump-file.ts';
 import { ErrorReply, ok, type Reply, SimpleString } from '../../redis/resp/reply.ts';
 import { maxScanPageKeys } from '../../replication/operations/coordinator.ts';
-import type { Command, CommandContext, CommandEntry, Handler } from '../core/command.ts';
 import { msToSeconds } from '../../storage/dumps/saves.ts';
+import type { Command, CommandContext, CommandEntry, Handler } from '../core/command.ts';
 import { finalCursor } from '../core/value-transfers.ts';
 import { OptionReader } from '../protocol/arguments.ts';
-import { rediscoverLibraries } from '../scripting/libraries.ts';
 import { runInternal } from '../replay/internal-batch.ts';
 import { createInternalContext, withNewSession } from '../replay/internal-context.ts';
 import { buildRequest } from '../replay/replay-table.ts';
+import { rediscoverLibraries } from '../scripting/libraries.ts';
 
 /**
  * Limits on each batch of keys read. The size of a batch in bytes is estimated from the previous

@@ -9,8 +9,8 @@
 
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { noReply, ok, RawBytes, type Reply } from '../../redis/resp/reply.ts';
-import type { Command, CommandContext, Handler } from '../core/command.ts';
 import { dumpIdBytes } from '../../storage/dumps/save-record.ts';
+import type { Command, CommandContext, Handler } from '../core/command.ts';
 import { OptionReader, parseIntegerInRange } from '../protocol/arguments.ts';
 import type { Session } from '../session/session.ts';
 import { backupChunks, type DumpScope } from './saving.ts';

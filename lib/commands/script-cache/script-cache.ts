@@ -7,10 +7,10 @@
 
 import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
+import type { ScriptSources } from '../../cluster/scripts/script-exchange.ts';
 import type { Script } from '../../redis/lua/host.ts';
 import { compileScript } from '../../redis/lua/script.ts';
 import { sha1 } from '../../redis/lua/sha1.ts';
-import type { ScriptSources } from '../../cluster/scripts/script-exchange.ts';
 
 export const maxEvalScripts = 500;
 const maxRecentSources = 64;

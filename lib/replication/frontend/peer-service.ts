@@ -8,11 +8,14 @@ import { andThen } from '../../base/maybe-promise.ts';
 import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import { localKeyReport } from '../inspection/explain.ts';
+import { encodeLocalSlotHashes } from '../inspection/slot-replica-count.ts';
 import type { ElementServiceDeps } from '../reads/element-service.ts';
 import { ElementService } from '../reads/element-service.ts';
 import { decodeReadRequest } from '../reads/read-messages.ts';
 import type { ReadServiceDeps } from '../reads/read-service.ts';
 import { ReadService } from '../reads/read-service.ts';
+import type { ReplicaWriteServiceDeps } from '../replicator/replica-write-service.ts';
+import { ReplicaWriteService } from '../replicator/replica-write-service.ts';
 import { decodeFlush, encodeTimestamp } from '../replicator/ring-flush.ts';
 import type { RingScanDeps } from '../scans/ring-scan.ts';
 import {
@@ -23,9 +26,6 @@ import {
   localKeyCounts,
   scanLocalPage,
 } from '../scans/ring-scan.ts';
-import { encodeLocalSlotHashes } from '../inspection/slot-replica-count.ts';
-import type { ReplicaWriteServiceDeps } from '../replicator/replica-write-service.ts';
-import { ReplicaWriteService } from '../replicator/replica-write-service.ts';
 
 interface PeerServiceDeps
   extends RingScanDeps,

@@ -9,9 +9,6 @@ import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import type { PeerId } from '../../cluster/transport/transport.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
-import type { LeadershipView, PeerCallDeps } from '../quorum/deps.ts';
-import { decodePopAcks, decodeRelayedPopAcks, readPop } from '../pops/pop-messages.ts';
-import type { UnackedPops } from '../pops/unacked-pops.ts';
 import { HiddenKeys, type HiddenKeysDeps } from '../locks/hidden-keys.ts';
 import type { LeaseGrantor } from '../locks/lease-grantor.ts';
 import type { LeaseGrant } from '../locks/lease-messages.ts';
@@ -22,6 +19,9 @@ import {
   decodeLeaseRequest,
   encodeLeaseResponse,
 } from '../locks/lease-messages.ts';
+import { decodePopAcks, decodeRelayedPopAcks, readPop } from '../pops/pop-messages.ts';
+import type { UnackedPops } from '../pops/unacked-pops.ts';
+import type { LeadershipView, PeerCallDeps } from '../quorum/deps.ts';
 
 interface TransactionServiceDeps extends PeerCallDeps, Pick<HiddenKeysDeps, 'unreplicated'> {
   readonly replica: Replica;

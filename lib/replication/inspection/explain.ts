@@ -9,11 +9,11 @@ import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { HintKind } from '../../storage/records/record-state.ts';
 import type { HintStore } from '../../storage/replica/hint-store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
-import type { KeyExplanation } from '../operations/coordinator.ts';
-import type { PeerCallDeps, SlotHashes } from '../quorum/deps.ts';
 import { headerForRead } from '../messaging/message-header.ts';
 import { queryAllMembers } from '../messaging/query-members.ts';
+import type { KeyExplanation } from '../operations/coordinator.ts';
 import { noReplicaVersion, readReplicaVersion } from '../operations/replica-version.ts';
+import type { PeerCallDeps, SlotHashes } from '../quorum/deps.ts';
 import { encodeReadRequest } from '../reads/read-messages.ts';
 
 export interface KeyReportDeps {

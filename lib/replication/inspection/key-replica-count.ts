@@ -8,10 +8,10 @@ import { emptyRecord, mergeRecords, type Record } from '../../model/causal/recor
 import { coversDot } from '../../model/causal/version-vector.ts';
 import { holdsCollection, withoutFlushed } from '../../model/causal/visibility.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
-import type { PeerCallDeps } from '../quorum/deps.ts';
 import { queryAllMembers } from '../messaging/query-members.ts';
-import { collectKeyReports, encodeFullReadRequest, type KeyReportDeps } from './explain.ts';
+import type { PeerCallDeps } from '../quorum/deps.ts';
 import { decodeReadResponse } from '../reads/read-messages.ts';
+import { collectKeyReports, encodeFullReadRequest, type KeyReportDeps } from './explain.ts';
 import { countMatchingReplicas } from './slot-replica-count.ts';
 
 type ReplicaCountDeps = PeerCallDeps & KeyReportDeps;

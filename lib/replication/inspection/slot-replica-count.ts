@@ -11,8 +11,8 @@ import { RedisError } from '../../base/errors.ts';
 import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import { SlotSet, slotSetBytes } from '../../model/ring/slot-set.ts';
 import type { HintStore } from '../../storage/replica/hint-store.ts';
-import type { PeerCallDeps, SlotHashes } from '../quorum/deps.ts';
 import { queryAllMembers } from '../messaging/query-members.ts';
+import type { PeerCallDeps, SlotHashes } from '../quorum/deps.ts';
 
 interface SlotHashDeps {
   readonly hints: HintStore;

@@ -24,10 +24,11 @@ import { noExpireCondition } from '../../model/strings/update.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
-import type { LeadershipView, PeerCallDeps } from '../quorum/deps.ts';
-import type { OperationCounts } from '../operations/operation-counts.ts';
 import { type TimeoutEntry, TimeoutQueue } from '../messaging/timeout-queue.ts';
+import type { OperationCounts } from '../operations/operation-counts.ts';
+import type { LeadershipView, PeerCallDeps } from '../quorum/deps.ts';
 import type { PoppedElements } from '../transactions/key-elements.ts';
+import type { Transaction, TransactionManager, UnackedPop } from '../transactions/transaction.ts';
 import { PopAckSender } from './pop-ack-sender.ts';
 import {
   decodePopReceipt,
@@ -37,7 +38,6 @@ import {
   type RelayedPopAcks,
 } from './pop-messages.ts';
 import { PopStore } from './pop-store.ts';
-import type { Transaction, TransactionManager, UnackedPop } from '../transactions/transaction.ts';
 
 /**
  * Maximum number of tracked pops. Beyond it, popped elements are lost if the reply is lost, as in

@@ -21,6 +21,8 @@ export class WriteQuorumTracker {
   #ownerSets: readonly (readonly number[])[];
   readonly #copies: Copy[] = [];
   #pendingAttempts = 0;
+  /** True once two copies share a node or an owner, so that not all of them count. */
+  #hasOverlap = false;
 
   /** In a set with fewer than `w` owners, all owners must acknowledge. */
   constructor(w: number, sets: readonly (readonly number[])[]) {
@@ -58,7 +60,9 @@ export class WriteQuorumTracker {
   /** Records that `member` has stored the write on behalf of `owner`. */
   held(member: number, owner: number): void {
     this.#pendingAttempts -= 1;
-    this.#copies.push({ member, owner });
+    const copy = { member, owner };
+    this.#hasOverlap ||= !isDistinct(copy, this.#copies);
+    this.#copies.push(copy);
   }
 
   /** Records a failed attempt. */
@@ -73,6 +77,11 @@ export class WriteQuorumTracker {
 
   /** Counts copies in the order of their arrival, so that no two share a node or an owner. */
   #countFor(owners: readonly number[]): number {
+    if (!this.#hasOverlap) {
+      let count = 0;
+      for (const { owner } of this.#copies) if (owners.includes(owner)) count += 1;
+      return count;
+    }
     const counted: Copy[] = [];
     for (const copy of this.#copies)
       if (owners.includes(copy.owner) && isDistinct(copy, counted)) counted.push(copy);

@@ -14,11 +14,7 @@ import { ByteWriter } from '../../base/byte-writer.ts';
 import { pooledCopy } from '../../base/bytes.ts';
 import { addRecord } from '../../model/causal/message-codec.ts';
 import type { Record } from '../../model/causal/record.ts';
-import {
-  decodeRecord,
-  encodeCausalState,
-  recordBytes,
-} from '../../model/causal/record-codec.ts';
+import { decodeRecord, encodeCausalState, recordBytes } from '../../model/causal/record-codec.ts';
 import { type RecordKey, readBorrowedRecordKey } from '../../storage/records/record-key.ts';
 import {
   decodeKeyHeader,

@@ -12,12 +12,12 @@ import { compareDots, compareVersions } from '../../model/causal/version-vector.
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import { headerForWrite } from '../messaging/message-header.ts';
-import type { OperationCounts } from '../operations/operation-counts.ts';
 import {
   decodeReplicateResponse,
   encodeReplicate,
   replicateFlags,
 } from '../messaging/replicate-messages.ts';
+import type { OperationCounts } from '../operations/operation-counts.ts';
 import { QuorumRead, type QuorumReadDeps, repairQuorumSize } from './quorum-read.ts';
 
 /** Generous, because the record may hold a value of the maximum size and no client is waiting. */

@@ -11,11 +11,11 @@ import type { Record } from '../../model/causal/record.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import { atDeadline, timeoutForSize } from '../messaging/deadlines.ts';
-import type { PeerCallDeps } from '../quorum/deps.ts';
 import { headerForWrite } from '../messaging/message-header.ts';
-import { isStrict } from '../operations/quorum-policy.ts';
 import { encodeReplicate } from '../messaging/replicate-messages.ts';
 import type { TimeoutQueue } from '../messaging/timeout-queue.ts';
+import { isStrict } from '../operations/quorum-policy.ts';
+import type { PeerCallDeps } from '../quorum/deps.ts';
 import type { UnreplicatedTransactions } from '../quorum/unreplicated-transactions.ts';
 
 /**

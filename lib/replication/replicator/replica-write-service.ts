@@ -18,9 +18,7 @@ import type { Store } from '../../storage/engine/store.ts';
 import type { HintKind } from '../../storage/records/record-state.ts';
 import type { HintStore } from '../../storage/replica/hint-store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
-import { delayedMergeAccess } from '../quorum/damage-tracker.ts';
 import { rejectStaleLayout } from '../messaging/message-header.ts';
-import type { OperationCounts } from '../operations/operation-counts.ts';
 import {
   decodeHint,
   decodeReplicate,
@@ -28,7 +26,9 @@ import {
   type ReplicateRequest,
   replicateFlags,
 } from '../messaging/replicate-messages.ts';
+import type { OperationCounts } from '../operations/operation-counts.ts';
 import { hasUnseenWinner } from '../operations/update-core.ts';
+import { delayedMergeAccess } from '../quorum/damage-tracker.ts';
 import { isSameRecord } from '../reads/record-repair.ts';
 
 export interface ReplicaWriteServiceDeps {

@@ -15,9 +15,9 @@ import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import { type Timestamp, timestampFromMs } from '../../model/causal/hybrid-clock.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
-import type { PeerCallDeps } from '../quorum/deps.ts';
-import type { OperationCounts } from '../operations/operation-counts.ts';
 import { queryAllMembers } from '../messaging/query-members.ts';
+import type { OperationCounts } from '../operations/operation-counts.ts';
+import type { PeerCallDeps } from '../quorum/deps.ts';
 
 export interface FlushRequest {
   readonly timestamp: Timestamp;

@@ -30,9 +30,9 @@ import {
   type ReplicaScanPage,
   scanPositionEnd,
 } from '../../storage/replica/scanner.ts';
+import { queryAllMembers, withDiskTimeout } from '../messaging/query-members.ts';
 import type { DatabaseCounts, KeyScanPage } from '../operations/coordinator.ts';
 import type { OperationSettings, PeerCallDeps } from '../quorum/deps.ts';
-import { queryAllMembers, withDiskTimeout } from '../messaging/query-members.ts';
 import { tooFewReplicasError } from '../quorum/quorum-errors.ts';
 import { overlappingR } from '../quorum/read-quorum-tracker.ts';
 

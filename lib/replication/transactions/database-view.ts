@@ -5,11 +5,7 @@
 
 import { hashableKey } from '../../base/hashable.ts';
 import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
-import type {
-  Coordinator,
-  DatabaseCounts,
-  KeyScanPage,
-} from '../operations/coordinator.ts';
+import type { Coordinator, DatabaseCounts, KeyScanPage } from '../operations/coordinator.ts';
 import type { KeyChange } from './remote-logs.ts';
 
 export interface DatabaseChanges {

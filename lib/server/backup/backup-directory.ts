@@ -10,9 +10,14 @@ import { RedisError, StoreError } from '../../base/errors.ts';
 import { noop } from '../../base/maybe-promise.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import { formatHumanSize } from '../../base/units.ts';
-import type { DataFiles } from '../../storage/engine/storage.ts';
 import { readDumpHeader, writeDumpFile } from '../../storage/dumps/dump-io.ts';
-import { decodeSaveRecord, dumpIdBytes, encodeSaveRecord, type SaveRecord } from '../../storage/dumps/save-record.ts';
+import {
+  decodeSaveRecord,
+  dumpIdBytes,
+  encodeSaveRecord,
+  type SaveRecord,
+} from '../../storage/dumps/save-record.ts';
+import type { DataFiles } from '../../storage/engine/storage.ts';
 
 export interface BackupLocation {
   readonly files: DataFiles;

@@ -4,8 +4,8 @@ import { RedisError } from '../../base/errors.ts';
 import { type System, waitAtMost } from '../../base/runtime/interfaces.ts';
 import { Worker } from '../../base/runtime/worker.ts';
 import type { Settings } from '../../commands/settings/settings.ts';
-import type { BackupDirectory, BackupSource } from './backup-directory.ts';
 import { msToSeconds } from '../../storage/dumps/saves.ts';
+import type { BackupDirectory, BackupSource } from './backup-directory.ts';
 
 const checkPeriodMs = 250;
 /** The delay after a failure, and the time that a starting node has to become ready. */

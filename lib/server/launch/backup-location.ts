@@ -2,8 +2,8 @@
 
 import { mkdir } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
-import type { BackupLocation } from '../backup/backup-directory.ts';
 import { DiskFiles, exists, syncDirectory } from '../../storage/engine/level/disk-files.ts';
+import type { BackupLocation } from '../backup/backup-directory.ts';
 
 /** No call blocks the event loop, because the directory may be a network mount that hangs. */
 export function openBackupLocation(dataDirectory: string, backupDirectory: string): BackupLocation {

@@ -2,15 +2,15 @@
 
 import { CodecError } from '../../base/byte-reader.ts';
 import { sleepFor } from '../../base/runtime/interfaces.ts';
-import { AofReader } from '../../redis/rdb/aof-reader.ts';
-import { readAuxField } from '../../redis/rdb/dump-file.ts';
 import type { CommandContext } from '../../commands/core/command.ts';
 import type { LoadProgress } from '../../commands/core/deps.ts';
 import { checkDump, KeyLoader } from '../../commands/load/key-loader.ts';
-import { LoadError, readSource, type SourcePart } from '../../commands/replay/source-reader.ts';
 import { readHeader } from '../../commands/load/source-selection.ts';
+import { LoadError, readSource, type SourcePart } from '../../commands/replay/source-reader.ts';
 import type { TemporaryFile } from '../../commands/replay/temporary-file.ts';
 import { ImportCancelled, ImportFailure } from '../../commands/replicaof/import-errors.ts';
+import { AofReader } from '../../redis/rdb/aof-reader.ts';
+import { readAuxField } from '../../redis/rdb/dump-file.ts';
 import { RingWriter } from './ring-writer.ts';
 import { Spool } from './spool.ts';
 import { StreamReplay } from './stream-replay.ts';

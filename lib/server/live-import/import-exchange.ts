@@ -7,9 +7,13 @@ import { RedisError } from '../../base/errors.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import { isTransientError, type Transport } from '../../cluster/transport/transport.ts';
-import type { DataSize } from '../../replication/eviction/policy.ts';
 import type { MemberSize } from '../../commands/core/deps.ts';
-import { decodeImportMessage, encodeImportState, type ImportMessage } from '../../commands/replicaof/import-state.ts';
+import {
+  decodeImportMessage,
+  encodeImportState,
+  type ImportMessage,
+} from '../../commands/replicaof/import-state.ts';
+import type { DataSize } from '../../replication/eviction/policy.ts';
 
 const timeoutMs = 2000;
 

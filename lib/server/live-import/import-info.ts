@@ -1,9 +1,9 @@
 /** Reports a live import in INFO and ROLE, with the fields of a Redis replica where they exist. */
 
 import type { ImportReport } from '../../cluster/status/ring-report.ts';
-import type { Reply } from '../../redis/resp/reply.ts';
 import type { InfoFields, MemberSize } from '../../commands/core/deps.ts';
 import type { ImportProgress, ImportRecord } from '../../commands/replicaof/import-state.ts';
+import type { Reply } from '../../redis/resp/reply.ts';
 
 export interface ImportView {
   readonly record: ImportRecord;

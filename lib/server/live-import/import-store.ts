@@ -3,7 +3,6 @@
 import { CodecError } from '../../base/byte-reader.ts';
 import { noop } from '../../base/maybe-promise.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
-import type { DataFiles } from '../../storage/engine/storage.ts';
 import {
   decodeSavedImport,
   defaultOptions,
@@ -11,6 +10,7 @@ import {
   noImport,
   type SavedImport,
 } from '../../commands/replicaof/import-state.ts';
+import type { DataFiles } from '../../storage/engine/storage.ts';
 
 const fileName = 'import-state';
 

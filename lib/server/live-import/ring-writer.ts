@@ -3,14 +3,17 @@
  * because it had no effect. An uncertain one throws, unless it replaces whole keys.
  */
 
-import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
 import type { CommandContext } from '../../commands/core/command.ts';
-import { batchGroupOf, runInternal, runInternalBatch } from '../../commands/replay/internal-batch.ts';
+import {
+  batchGroupOf,
+  runInternal,
+  runInternalBatch,
+} from '../../commands/replay/internal-batch.ts';
 import { withNewSession } from '../../commands/replay/internal-context.ts';
 import type { Args } from '../../commands/replay/replay-table.ts';
-
 import { ImportFailure, UncertainWrite } from '../../commands/replicaof/import-errors.ts';
 import { describeCommand } from '../../commands/replicaof/stream-commands.ts';
+import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
 
 /** How long an uncertain RESTORE waits for all owners before the import starts over without them. */
 const maxOwnerWaitMs = 30_000;

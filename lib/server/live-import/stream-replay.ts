@@ -3,6 +3,7 @@
 import { RedisError } from '../../base/errors.ts';
 import { hashableKey } from '../../base/hashable.ts';
 import type { CommandContext } from '../../commands/core/command.ts';
+import { argument, parseClampedInteger } from '../../commands/protocol/arguments.ts';
 import {
   batchGroupOf,
   maxBatchBytes,
@@ -10,11 +11,14 @@ import {
   runInternal,
 } from '../../commands/replay/internal-batch.ts';
 import { type Args, toKeyword } from '../../commands/replay/replay-table.ts';
-import { argument, parseClampedInteger } from '../../commands/protocol/arguments.ts';
 import { ImportFailure } from '../../commands/replicaof/import-errors.ts';
+import {
+  describeCommand,
+  isPublish,
+  translateCommand,
+} from '../../commands/replicaof/stream-commands.ts';
 import type { RingWriter } from './ring-writer.ts';
 import { type Dependencies, scheduleRounds } from './schedule-core.ts';
-import { describeCommand, isPublish, translateCommand } from '../../commands/replicaof/stream-commands.ts';
 
 interface Step extends Dependencies {
   readonly db: number;

@@ -24,13 +24,10 @@ import type { ReaperDeps, ReaperRing } from '../../replication/antientropy/reape
 import { ReaperService } from '../../replication/antientropy/reaper-service.ts';
 import { AntiEntropyScheduler } from '../../replication/antientropy/scheduler.ts';
 import { Scrubber } from '../../replication/antientropy/scrubber.ts';
+import { diskUnverifiedMessage } from '../../replication/handoff/node-rebuild.ts';
 import type { DamageTracker } from '../../replication/quorum/damage-tracker.ts';
 import type { QuorumReadDeps } from '../../replication/reads/quorum-read.ts';
-import {
-  repairCorruptRecord,
-  syncRecordWithPeer,
-} from '../../replication/reads/record-repair.ts';
-import { diskUnverifiedMessage } from '../../replication/handoff/node-rebuild.ts';
+import { repairCorruptRecord, syncRecordWithPeer } from '../../replication/reads/record-repair.ts';
 import type { TransactionManager } from '../../replication/transactions/transaction.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import { parentRecordKey } from '../../storage/records/record-key.ts';

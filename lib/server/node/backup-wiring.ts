@@ -2,13 +2,10 @@
 
 import type { System } from '../../base/runtime/interfaces.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
-import {
-  BackupDirectory,
-  type BackupLocation,
-} from '../backup/backup-directory.ts';
-import { BackupSchedule } from '../backup/backup-schedule.ts';
 import type { Storage } from '../../storage/engine/storage.ts';
 import type { Store } from '../../storage/engine/store.ts';
+import { BackupDirectory, type BackupLocation } from '../backup/backup-directory.ts';
+import { BackupSchedule } from '../backup/backup-schedule.ts';
 import type { Config } from '../config/config.ts';
 import type { Readiness } from './readiness.ts';
 

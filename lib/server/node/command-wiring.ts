@@ -20,21 +20,20 @@ import type {
   ImportDeps,
   ServerDeps,
 } from '../../commands/core/deps.ts';
+import { ValueTransfers } from '../../commands/core/value-transfers.ts';
 import { Dispatcher } from '../../commands/dispatch/dispatcher.ts';
 import { commandTable } from '../../commands/dispatch/table.ts';
-import type { AofSupport } from '../../commands/replay/aof-support.ts';
-import { withAofSupport } from '../../commands/load/loading.ts';
-import type { BackupSchedule } from '../backup/backup-schedule.ts';
-import type { SaveManager } from '../../storage/dumps/saves.ts';
-import { ValueTransfers } from '../../commands/core/value-transfers.ts';
 import { removeExpiredFields } from '../../commands/hash/expired-fields.ts';
+import { withAofSupport } from '../../commands/load/loading.ts';
 import { keyEvents } from '../../commands/notifications/notifier.ts';
 import { outOfMemoryError } from '../../commands/protocol/errors.ts';
+import type { AofSupport } from '../../commands/replay/aof-support.ts';
 import type { LibraryNameStore } from '../../commands/script-cache/function-cache.ts';
 import { createContextCodec } from '../../model/causal/context.ts';
-import type { OperationCounts } from '../../replication/operations/operation-counts.ts';
 import type { MemoryLimit } from '../../replication/eviction/memory-limit.ts';
+import type { OperationCounts } from '../../replication/operations/operation-counts.ts';
 import type { Transaction } from '../../replication/transactions/transaction.ts';
+import type { SaveManager } from '../../storage/dumps/saves.ts';
 import { parseDataKey } from '../../storage/engine/keys.ts';
 import type { Storage } from '../../storage/engine/storage.ts';
 import type { Store } from '../../storage/engine/store.ts';
@@ -42,6 +41,7 @@ import type { RecordKey } from '../../storage/records/record-key.ts';
 import { parseRecordKey } from '../../storage/records/record-key.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { Sweeper } from '../../storage/replica/sweeper.ts';
+import type { BackupSchedule } from '../backup/backup-schedule.ts';
 import type { Config } from '../config/config.ts';
 import type { Coordination } from './coordination.ts';
 import type { DataLossTracker } from './data-loss-tracker.ts';

@@ -19,18 +19,15 @@ import type { RingClock } from '../../cluster/membership/ring-clock.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import type { PubSub } from '../../cluster/pubsub/pubsub.ts';
 import { RingPubSubPeers } from '../../cluster/pubsub/ring-peers.ts';
+import { type KnownScripts, ScriptExchange } from '../../cluster/scripts/script-exchange.ts';
 import { estimateWorkMs } from '../../cluster/transport/busy-periods.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
 import type { Ring } from '../../commands/core/deps.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import type { MerkleTrees } from '../../replication/antientropy/merkle-trees.ts';
+import { DataMovement } from '../../replication/handoff/data-movement.ts';
 import type { OperationCounts } from '../../replication/operations/operation-counts.ts';
 import { keysInSlot, MasterSlots } from '../../replication/scans/master-slots.ts';
-import { DataMovement } from '../../replication/handoff/data-movement.ts';
-import {
-  type KnownScripts,
-  ScriptExchange,
-} from '../../cluster/scripts/script-exchange.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { HintStore } from '../../storage/replica/hint-store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';

@@ -6,9 +6,9 @@ import type { CommandContext } from '../../commands/core/command.ts';
 import { updateKey } from '../../commands/keyspace/access.ts';
 import { keyEvents } from '../../commands/notifications/notifier.ts';
 import { noExpireCondition, type Update } from '../../model/strings/update.ts';
-import { quorumPolicy } from '../../replication/operations/quorum-policy.ts';
 import type { MemoryLimit } from '../../replication/eviction/memory-limit.ts';
 import { parsePolicy } from '../../replication/eviction/policy.ts';
+import { quorumPolicy } from '../../replication/operations/quorum-policy.ts';
 import type { Config } from '../config/config.ts';
 
 const deletion: Update = { kind: 'delete' };

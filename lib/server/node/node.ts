@@ -34,11 +34,6 @@ import type { Dispatch } from '../../commands/core/dispatch.ts';
 import type { Dispatcher } from '../../commands/dispatch/dispatcher.ts';
 import type { AofSupport } from '../../commands/replay/aof-support.ts';
 import { backupChunks } from '../../commands/save/saving.ts';
-import type { BackupLocation } from '../backup/backup-directory.ts';
-import type { BackupSchedule } from '../backup/backup-schedule.ts';
-import { SaveManager } from '../../storage/dumps/saves.ts';
-import { ImportStore } from '../live-import/import-store.ts';
-import { type ConnectToSource, LiveImport } from '../live-import/live-import.ts';
 import type { LibraryNameStore } from '../../commands/script-cache/function-cache.ts';
 import type { Clients, TrafficCounters } from '../../commands/session/clients.ts';
 import type { UserRegistry } from '../../commands/session/users.ts';
@@ -49,8 +44,9 @@ import {
   saveMerkleTrees,
   type TreeFileDeps,
 } from '../../replication/antientropy/saved-trees.ts';
-import { OperationCounts } from '../../replication/operations/operation-counts.ts';
 import { MemoryLimit } from '../../replication/eviction/memory-limit.ts';
+import { OperationCounts } from '../../replication/operations/operation-counts.ts';
+import { SaveManager } from '../../storage/dumps/saves.ts';
 import type { Appendfsync } from '../../storage/engine/group-commit.ts';
 import { nodeMetadataKey } from '../../storage/engine/keys.ts';
 import type { OpenReport } from '../../storage/engine/startup-open.ts';
@@ -72,7 +68,11 @@ import { SlotCounts } from '../../storage/replica/rows/slot-counts.ts';
 import { KeyScanner } from '../../storage/replica/scanner.ts';
 import { Sweeper } from '../../storage/replica/sweeper.ts';
 import { createRingActivity, type RingActivity } from '../activity/ring-activity.ts';
+import type { BackupLocation } from '../backup/backup-directory.ts';
+import type { BackupSchedule } from '../backup/backup-schedule.ts';
 import type { Config } from '../config/config.ts';
+import { ImportStore } from '../live-import/import-store.ts';
+import { type ConnectToSource, LiveImport } from '../live-import/live-import.ts';
 import type { NodeSnapshot } from '../monitoring/snapshot.ts';
 import { openBackupSchedule } from './backup-wiring.ts';
 import { createDispatcher } from './command-wiring.ts';

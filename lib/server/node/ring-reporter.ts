@@ -15,8 +15,8 @@ import {
   type Transport,
 } from '../../cluster/transport/transport.ts';
 import type { ImportDeps, MemberView } from '../../commands/core/deps.ts';
-import type { OperationCounts } from '../../replication/operations/operation-counts.ts';
 import { withDiskTimeout } from '../../replication/messaging/query-members.ts';
+import type { OperationCounts } from '../../replication/operations/operation-counts.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { HintStore } from '../../storage/replica/hint-store.ts';
 import type { Coordination } from './coordination.ts';

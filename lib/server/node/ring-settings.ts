@@ -5,11 +5,8 @@
 
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import { maxRingStringBytes } from '../../model/strings/apply-update.ts';
+import type { FailureSettings, Quorum } from '../../replication/operations/quorum-policy.ts';
 import type { OperationSettings } from '../../replication/quorum/deps.ts';
-import type {
-  FailureSettings,
-  Quorum,
-} from '../../replication/operations/quorum-policy.ts';
 import type { Config } from '../config/config.ts';
 import { databaseFlags, databaseQuorums } from '../config/database-quorums.ts';
 

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { emptyBytes } from '../../../lib/base/bytes.ts';
 import { Deferred, noop } from '../../../lib/base/maybe-promise.ts';
-import type { PeerRequestHandler } from '../../../lib/cluster/transport/transport.ts';
 import { ScriptExchange } from '../../../lib/cluster/scripts/script-exchange.ts';
+import type { PeerRequestHandler } from '../../../lib/cluster/transport/transport.ts';
 
 /** A set of members connected by synchronous calls. */
 class Members {

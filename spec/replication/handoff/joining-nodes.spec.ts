@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
-import { joinChange, nodeIdOf, ReplicationHarness } from '../replication-harness.ts';
 import { executeOn } from '../pipeline/pipeline-harness.ts';
+import { joinChange, nodeIdOf, ReplicationHarness } from '../replication-harness.ts';
 
 describe('writes while nodes are joining', () => {
   it('complete without delay while the new members are still starting', async () => {

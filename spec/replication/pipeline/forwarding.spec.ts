@@ -6,10 +6,7 @@ import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
 import { decodeReply } from '../../../lib/redis/resp/reply-codec.ts';
 import { maxMessageBytes } from '../../../lib/replication/messaging/outbox.ts';
 import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
-import {
-  ReplicationHarness,
-  type ReplicationTestNode,
-} from '../replication-harness.ts';
+import { ReplicationHarness, type ReplicationTestNode } from '../replication-harness.ts';
 import {
   countHandled,
   executeOn,

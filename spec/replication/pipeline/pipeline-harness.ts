@@ -9,6 +9,10 @@ import type { PeerRequest } from '../../../lib/cluster/transport/transport.ts';
 import type { Record } from '../../../lib/model/causal/record.ts';
 import { winningSibling } from '../../../lib/model/causal/visibility.ts';
 import type { Update } from '../../../lib/model/strings/update.ts';
+import {
+  encodeLeaseId,
+  encodeLeaseRequest,
+} from '../../../lib/replication/locks/lease-messages.ts';
 import type { UpdateResult } from '../../../lib/replication/operations/coordinator.ts';
 import { defaultPolicy } from '../../../lib/replication/operations/quorum-policy.ts';
 import type {
@@ -21,10 +25,6 @@ import {
   writeForwardedCommands,
   writeForwardedKeyRequest,
 } from '../../../lib/replication/pipeline/requests/forward-messages.ts';
-import {
-  encodeLeaseId,
-  encodeLeaseRequest,
-} from '../../../lib/replication/locks/lease-messages.ts';
 import { noActors } from '../../../lib/storage/records/actor-allocator.ts';
 import type { RecordKey } from '../../../lib/storage/records/record-key.ts';
 import { liveRecordStatus } from '../../../lib/storage/records/record-state.ts';

@@ -4,10 +4,7 @@ import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
 import type { Update } from '../../../lib/model/strings/update.ts';
 import { decodeCommits } from '../../../lib/replication/replicator/commit-messages.ts';
 import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
-import {
-  ReplicationHarness,
-  type ReplicationTestNode,
-} from '../replication-harness.ts';
+import { ReplicationHarness, type ReplicationTestNode } from '../replication-harness.ts';
 import {
   executeOn,
   holdKey,

@@ -2,8 +2,8 @@ import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
 import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
 import { winningSibling } from '../../../lib/model/causal/visibility.ts';
-import { decodeCommits } from '../../../lib/replication/replicator/commit-messages.ts';
 import { encodeLeaseRequest } from '../../../lib/replication/locks/lease-messages.ts';
+import { decodeCommits } from '../../../lib/replication/replicator/commit-messages.ts';
 import type {
   Transaction,
   TransactionManager,

@@ -2,11 +2,8 @@ import { expect } from 'chai';
 import { Deferred, noop } from '../../../lib/base/maybe-promise.ts';
 import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
 import { recordKeyOf, setMutation } from '../../storage/replica/replica-harness.ts';
-import {
-  ReplicationHarness,
-  type ReplicationTestNode,
-} from '../replication-harness.ts';
 import { countHandled, executeOn, increment, ownersOf } from '../pipeline/pipeline-harness.ts';
+import { ReplicationHarness, type ReplicationTestNode } from '../replication-harness.ts';
 
 const recordKey = recordKeyOf('k');
 

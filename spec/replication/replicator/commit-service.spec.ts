@@ -7,10 +7,6 @@ import { commitStatus, encodeCommit } from '../../../lib/replication/replicator/
 import type { RecordKey } from '../../../lib/storage/records/record-key.ts';
 import { recordKeyOf, setMutation } from '../../storage/replica/replica-harness.ts';
 import {
-  ReplicationHarness,
-  type ReplicationTestNode,
-} from '../replication-harness.ts';
-import {
   deliver,
   executeOn,
   holdKey,
@@ -19,6 +15,7 @@ import {
   ownersOf,
   rowOf,
 } from '../pipeline/pipeline-harness.ts';
+import { ReplicationHarness, type ReplicationTestNode } from '../replication-harness.ts';
 
 const recordKey = recordKeyOf('k');
 

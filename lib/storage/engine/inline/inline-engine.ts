@@ -10,6 +10,7 @@
  * Invariant: before that position, a key with separate element rows has a spill marker. If damage
  * breaks this, the conversion starts again.
  */
+
 import { emptyBytes, mapKey } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
 import { andThen, type MaybePromise, noop } from '../../../base/maybe-promise.ts';
@@ -33,9 +34,11 @@ import type {
 } from '../storage.ts';
 import { type InlineLimits, planConversionStep } from './conversion.ts';
 import { ElementDigests } from './element-digests.ts';
+import type { StoredRows } from './inline-reads.ts';
 import { openCursor } from './inline-reads.ts';
 import { findInline, inlineKey, isSpillMarker } from './inline-row.ts';
 import { type InlineWriteDeps, writeTranslated } from './inline-writes.ts';
+import { RowCache } from './row-cache.ts';
 import { ScannedRows } from './scanned-rows.ts';
 
 const version = 1;
@@ -55,6 +58,8 @@ export class InlineEngine implements StorageEngine {
   readonly #limits: InlineLimits;
   readonly #digests: ElementDigests;
   readonly #scanned: ScannedRows;
+  /** Saves reading the inline row of a busy collection for every batch. */
+  readonly #rewritten: RowCache;
   readonly #writeDeps: InlineWriteDeps;
   /** Collections that recently had separate rows. This only decides which row is read first. */
   readonly #spilledHints = new Set<string>();
@@ -77,9 +82,16 @@ export class InlineEngine implements StorageEngine {
     this.#limits = limits;
     const secret = { low: system.random.u48() | 0, high: system.random.u48() | 0 };
     this.#digests = new ElementDigests(secret);
-    this.#scanned = new ScannedRows(engine, secret.low);
+    const rewritten = new RowCache(secret.high);
+    const rows: StoredRows = {
+      get: (key, isUrgent) => rewritten.get(key) ?? engine.get(key, isUrgent),
+      cursor: (range) => engine.cursor(range),
+    };
+    this.#rewritten = rewritten;
+    this.#scanned = new ScannedRows(rows, secret.low);
     this.#writeDeps = {
-      rows: engine,
+      rows,
+      rewritten,
       digests: this.#digests,
       maxInlineBytes: limits.maxInlineBytes,
       maxNewInlineBytes: limits.maxNewInlineBytes,
@@ -91,6 +103,7 @@ export class InlineEngine implements StorageEngine {
   async open(onFailure?: StorageFailureHandler, mode?: OpenMode): Promise<OpenResult> {
     const result = await this.#scanned.whileWriting(() => this.#engine.open(onFailure, mode));
     this.#digests.clear();
+    this.#rewritten.clear();
     try {
       const stored = await this.#readPosition();
       // A restart may not have been stored yet when the engine is reopened.
@@ -121,6 +134,7 @@ export class InlineEngine implements StorageEngine {
 
   async close(): Promise<void> {
     await this.#lastWrite;
+    this.#rewritten.clear();
     await this.#scanned.whileWriting(() => this.#engine.close());
   }
 
@@ -166,6 +180,8 @@ export class InlineEngine implements StorageEngine {
   }
 
   snapshot(): Snapshot {
+    // Snapshots are scanned for damage, and other reads must then see the same rows.
+    this.#rewritten.clear();
     const snapshot = this.#engine.snapshot();
     const onUnmarked = this.#unmarkedRowHandler();
     return {
@@ -213,6 +229,7 @@ export class InlineEngine implements StorageEngine {
       if (from.equals(records.to) || this.#isConversionStuck) return false;
       const restarts = this.#restarts;
       this.#digests.clear();
+      this.#rewritten.clear();
       const cursor = this.#engine.cursor({ from, to: records.to });
       try {
         const { changes, next = records.to } = await planConversionStep(cursor, this.#limits);

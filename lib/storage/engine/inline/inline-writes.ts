@@ -1,4 +1,5 @@
 /** Translates changes to element rows into changes to inline rows and spill markers. */
+
 import { emptyBytes, mapKey, readLatin1, sameBytes } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
 import { andThen, isPromise, type MaybePromise } from '../../../base/maybe-promise.ts';
@@ -17,10 +18,13 @@ import {
   isInlineKey,
   isSpillMarker,
 } from './inline-row.ts';
+import type { RowCache } from './row-cache.ts';
 
 export interface InlineWriteDeps {
   readonly rows: StoredRows;
   readonly digests: ElementDigests;
+  /** Inline rows that have been written more than once. `rows` must serve them. */
+  readonly rewritten: RowCache;
   readonly maxInlineBytes: number;
   readonly maxNewInlineBytes: number;
   /** True if the key has no elements unless it has an inline row or a spill marker. */
@@ -36,6 +40,8 @@ interface KeyChanges {
   isPurged: boolean;
   /** The key's elements after the batch, if they are known. */
   after: Listing | undefined;
+  /** The inline row that replaces an earlier one. */
+  rewritten: Buffer | undefined;
 }
 
 const noElements: Listing = { suffixes: [], isSpilled: false };
@@ -56,14 +62,17 @@ export async function writeTranslated(
     const slice = keys.slice(at, at + keysPerSlice);
     await Promise.all(slice.map(async (key) => translate(deps, key, stored)));
   }
+  for (const { parent } of keys) deps.rewritten.delete(inlineKey(parent));
   try {
     await write(stored);
   } catch (error) {
     deps.digests.clear();
     throw error;
   }
-  for (const { parent, isPurged, after } of keys)
+  for (const { parent, isPurged, after, rewritten } of keys) {
     deps.digests.set(parent, isPurged ? undefined : after);
+    if (rewritten !== undefined) deps.rewritten.set(inlineKey(parent), rewritten);
+  }
 }
 
 /** Appends the changes that do not concern elements to `others`. */
@@ -73,7 +82,13 @@ function groupByKey(changes: readonly RowChange[], others: RowChange[]): readonl
   const changesTo = (parent: Buffer): KeyChanges => {
     if (last !== undefined && sameBytes(last.parent, parent)) return last;
     const id = mapKey(parent);
-    last = keys.get(id) ?? { parent, elements: [], isPurged: false, after: undefined };
+    last = keys.get(id) ?? {
+      parent,
+      elements: [],
+      isPurged: false,
+      after: undefined,
+      rewritten: undefined,
+    };
     keys.set(id, last);
     return last;
   };
@@ -124,6 +139,7 @@ function translate(
     const isSpilled = elements.size > 0 && storeElements(parent, elements, maxBytes, stored);
     if (elements.size === 0 && row !== undefined)
       stored.push({ key: inlineKey(parent), row: undefined });
+    if (row !== undefined && elements.size > 0 && !isSpilled) key.rewritten = stored.at(-1)?.row;
     key.after = { suffixes: [...elements.keys()], isSpilled };
     return undefined;
   });

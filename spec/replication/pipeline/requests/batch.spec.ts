@@ -1,5 +1,8 @@
 import { expect } from 'chai';
-import { maxBatchSize, nextBatchSize } from '../../../../lib/replication/pipeline/requests/batch.ts';
+import {
+  maxBatchSize,
+  nextBatchSize,
+} from '../../../../lib/replication/pipeline/requests/batch.ts';
 import type { WriteRequest } from '../../../../lib/replication/pipeline/requests/write-request.ts';
 
 /** Returns the size of the first batch of requests that have these numbers of keys. */

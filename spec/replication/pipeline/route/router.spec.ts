@@ -6,11 +6,15 @@ import { peerKinds } from '../../../../lib/cluster/transport/peer-messages.ts';
 import { PeerError } from '../../../../lib/cluster/transport/transport.ts';
 import type { TransactionOptions } from '../../../../lib/replication/transactions/transaction.ts';
 import { recordKeyOf } from '../../../storage/replica/replica-harness.ts';
+import { ReplicationHarness, type ReplicationTestNode } from '../../replication-harness.ts';
 import {
-  ReplicationHarness,
-  type ReplicationTestNode,
-} from '../../replication-harness.ts';
-import { holdKey, increment, outcomeOf, ownersOf, setTo, storedValue } from '../pipeline-harness.ts';
+  holdKey,
+  increment,
+  outcomeOf,
+  ownersOf,
+  setTo,
+  storedValue,
+} from '../pipeline-harness.ts';
 
 const lost = new PeerError('lost');
 const notCoordinator = new PeerError('refused', peerErrorTexts.notCoordinator);
