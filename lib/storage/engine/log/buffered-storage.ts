@@ -44,8 +44,12 @@ const lowWaterShare = 13 / 16;
 const chunkShare = 1 / 64;
 /** Log segment size as a fraction of the buffer. Smaller segments free their disk space sooner. */
 const fileShare = 1 / 8;
-/** The whole buffer is flushed if less than `idleShare` of it is written within `idleMs`. */
+/**
+ * The whole buffer is flushed after `idleMs` without writes, or after `maxSlowPeriods` of that length in
+ * each of which less than `idleShare` of it was written. The wait lets a slow writer's changes coalesce.
+ */
 const idleMs = 1000;
+const maxSlowPeriods = 10;
 const idleShare = 1 / 64;
 /** Opening the engine takes about 30 ms per MB of MANIFEST. */
 const defaultMaxManifestBytes = 1024 * 1024;
@@ -304,16 +308,17 @@ export class BufferedStorage implements Storage {
     buffer.publish();
     if (buffer.usedBytes > this.#bufferBytes * highWaterShare)
       flusher.flushDownTo(this.#bufferBytes * lowWaterShare);
-    this.#idleTimer ??= this.#flushIfIdle(buffer.end);
+    this.#idleTimer ??= this.#flushIfIdle(buffer.end, 0);
   }
 
-  #flushIfIdle(end: number): Timer {
+  #flushIfIdle(end: number, slowPeriods: number): Timer {
     return this.#system.timers.after(idleMs, () => {
       this.#idleTimer = undefined;
       if (this.#state === undefined) return;
       const { buffer, flusher } = this.#state;
-      if (buffer.end - end < this.#bufferBytes * idleShare) flusher.flushDownTo(0);
-      else this.#idleTimer = this.#flushIfIdle(buffer.end);
+      const periods = buffer.end - end < this.#bufferBytes * idleShare ? slowPeriods + 1 : 0;
+      if (buffer.end === end || periods >= maxSlowPeriods) flusher.flushDownTo(0);
+      else this.#idleTimer = this.#flushIfIdle(buffer.end, periods);
     });
   }
 
