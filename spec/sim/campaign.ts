@@ -5,6 +5,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
+import { build } from 'esbuild';
 import { root, typeScriptNodeArgs } from '../support/root.ts';
 import { applyMutant } from './apply-mutant.ts';
 import { isOfKind, type PlanKind } from './kinds.ts';
@@ -42,6 +43,25 @@ export interface WorkerReport extends Omit<SimOutcome, 'counts'> {
   readonly counts: readonly (readonly [string, number])[];
 }
 
+const workerPath = 'spec/sim/worker.ts';
+
+/** Most mutants are detected in less time than the workers would take to load their modules. */
+async function bundleWorker(directory: string): Promise<string> {
+  const outfile = join(directory, 'spec/sim/worker.mjs');
+  await build({
+    entryPoints: [join(directory, workerPath)],
+    outfile,
+    bundle: true,
+    packages: 'external',
+    external: ['#console-files'],
+    platform: 'node',
+    format: 'esm',
+    target: 'node20',
+    logLevel: 'error',
+  });
+  return outfile;
+}
+
 export class Campaign {
   readonly #options: CampaignOptions;
   readonly #counts = new Map<string, number>();
@@ -64,8 +84,9 @@ export class Campaign {
     const mutated = mutant === undefined ? undefined : await applyMutant(mutant);
     try {
       const directory = mutated?.directory ?? root;
+      const entry = mutated ? await bundleWorker(directory) : join(directory, workerPath);
       const length = Math.min(runs, workers);
-      await Promise.all(Array.from({ length }, () => this.#runWorker(directory, onOutcome)));
+      await Promise.all(Array.from({ length }, () => this.#runWorker(directory, entry, onOutcome)));
     } finally {
       for (const worker of this.#workers) worker.kill();
       await mutated?.remove();
@@ -80,8 +101,12 @@ export class Campaign {
     };
   }
 
-  #runWorker(directory: string, onOutcome: (outcome: SimOutcome) => void): Promise<void> {
-    const worker = fork(join(directory, 'spec/sim/worker.ts'), {
+  #runWorker(
+    directory: string,
+    entry: string,
+    onOutcome: (outcome: SimOutcome) => void,
+  ): Promise<void> {
+    const worker = fork(entry, {
       cwd: directory,
       // Each worker has at most one core and allocates gigabytes of short-lived objects.
       execArgv: ['--single-threaded-gc', '--max-semi-space-size=64', ...typeScriptNodeArgs],
