@@ -23,6 +23,6 @@ describe('failure detection in an idle ring of 36', () => {
 
   it('spreads the loss of a frozen node faster than routine pings find it', async () => {
     await large.ring.time.advance(1500);
-    expect(await large.freeze(7)).to.be.below(3000);
+    expect(await large.freeze(7)).to.be.below(2600);
   });
 });

@@ -1,5 +1,6 @@
 /** A simulated ring of many complete nodes, and measurements of its failure detection. */
 
+import type { RingView } from '../../lib/cluster/leadership/ring-view.ts';
 import { SimRing } from './sim-ring.ts';
 
 /** Long enough for the nodes to stop watching the peers that have just come up. */
@@ -36,8 +37,9 @@ export class LargeRing {
     const startMs = ring.time.nowMs;
     ring.pause(victim);
     for (const index of others) {
-      const hasNoticed = async (): Promise<boolean> =>
-        Number((await ring.info(index)).get('members_up')) === others.length;
+      // Commands see only a part of the ring view.
+      const view = ring.at(index).running.commandDeps.cluster.members as RingView;
+      const hasNoticed = (): boolean => view.others.some((member) => view.isDown(member));
       await ring.until(hasNoticed, limitMs, `node ${index} marks node ${victim} down`);
     }
     return ring.time.nowMs - startMs;

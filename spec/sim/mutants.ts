@@ -389,7 +389,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'hint-batch-unsynced',
     why: 'a batch of hints is deleted before its target has synced it to disk',
-    spec: 'spec/sim/sloppy-handoff.spec.ts',
+    spec: 'spec/replication/replicator/synced-push.spec.ts',
     edits: [
       {
         file: 'lib/replication/replicator/synced-push.ts',

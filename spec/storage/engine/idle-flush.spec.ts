@@ -1,0 +1,36 @@
+import { expect } from 'chai';
+import { mapKey } from '../../../lib/base/bytes.ts';
+import { testDataKey } from '../../contract/store-contract.ts';
+import { StoreHarness } from './store-harness.ts';
+
+describe('the write buffer under little load', () => {
+  let harness: StoreHarness;
+  const isFlushed = () => harness.disk.rows.has(mapKey(testDataKey('first')));
+
+  beforeEach(async () => {
+    harness = new StoreHarness(1, { buffered: {} });
+    await harness.start();
+    await harness.isIntact();
+    await harness.time.advance(3000);
+    await harness.run(harness.writer.write('first', 'value'));
+  });
+
+  async function writeSlowly(seconds: number): Promise<void> {
+    for (let step = 0; step < 4 * seconds; step += 1) {
+      await harness.run(harness.writer.write('other', `${step}`));
+      await harness.time.advance(250);
+    }
+  }
+
+  it('is flushed after a second without writes', async () => {
+    await harness.time.advance(1500);
+    expect(isFlushed()).to.equal(true);
+  });
+
+  it('is flushed after ten seconds of few writes', async () => {
+    await writeSlowly(8);
+    expect(isFlushed()).to.equal(false);
+    await writeSlowly(3);
+    expect(isFlushed()).to.equal(true);
+  });
+});
