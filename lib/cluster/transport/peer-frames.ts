@@ -66,7 +66,7 @@ const continuesBit = 0x80;
 
 const pageBytes = 16 * 1024;
 /** Larger bodies are sent as separate buffers instead of being copied. */
-const maxCopiedBodyBytes = 4 * 1024;
+export const maxCopiedBodyBytes = 4 * 1024;
 const minBufferBytes = 256;
 /**
  * Once this much of a frame has arrived, its whole buffer is allocated to avoid repeated copying.

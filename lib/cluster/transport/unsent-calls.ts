@@ -3,9 +3,11 @@
  * this queue has definitely not reached the peer.
  */
 
+import { pooledCopy } from '../../base/bytes.ts';
 import { Deferred } from '../../base/maybe-promise.ts';
 import type { Clock } from '../../base/runtime/interfaces.ts';
 import { maxPendingCalls } from './limits.ts';
+import { maxCopiedBodyBytes } from './peer-frames.ts';
 import { type PartListener, PeerError, type PeerErrorCode } from './transport.ts';
 
 interface UnsentCall {
@@ -40,7 +42,9 @@ export class UnsentCalls {
     const reply = new Deferred<Buffer>();
     if (this.#calls.length < maxPendingCalls) {
       const queuedAtMs = this.#clock.monotonicMs();
-      this.#calls.push({ kind, body, queuedAtMs, deadlineAtMs, onPart, reply });
+      // A link copies a short body at once, so a borrowed one must be safe here too.
+      const kept = body.length <= maxCopiedBodyBytes ? pooledCopy(body) : body;
+      this.#calls.push({ kind, body: kept, queuedAtMs, deadlineAtMs, onPart, reply });
     } else reply.reject(new PeerError('overloaded'));
     return reply;
   }
