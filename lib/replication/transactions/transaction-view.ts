@@ -18,6 +18,7 @@ import { decodePlainValue, encodePlainValue, type PlainValue } from '../../base/
 import { counterOf } from '../../model/causal/counter-merge.ts';
 import type { CounterContext } from '../../model/causal/counter-writes.ts';
 import { type Timestamp, timestampFromMs } from '../../model/causal/hybrid-clock.ts';
+import { keyTimeOf } from '../../model/causal/key-times.ts';
 import { plainSibling, type Record, siblingKind } from '../../model/causal/record.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 import { visibleSibling, winningSibling } from '../../model/causal/visibility.ts';
@@ -344,9 +345,16 @@ export class TransactionView implements Coordinator, TransactionChanges {
     const staged = this.#open(db, key);
     if (this.#lacksElements(staged)) return;
     const reconciliation = planReconciliation(staged);
-    if (reconciliation === 'delete') this.#deleteEmptied(staged);
-    else if (typeof reconciliation === 'string') this.elements(db, key, reconciliation).revive();
+    if (reconciliation === 'delete') {
+      if (!this.#mustKeepExpiry(staged)) this.#deleteEmptied(staged);
+    } else if (typeof reconciliation === 'string') this.elements(db, key, reconciliation).revive();
     else if (reconciliation !== undefined) this.change(staged, reconciliation);
+  }
+
+  /** True if elements that are still in hints would recreate a deleted key without its expiry. */
+  #mustKeepExpiry({ record, recordKey, visibleSibling: shown }: StagedRecord): boolean {
+    if ((shown?.expireAtMs ?? 0) === 0 || keyTimeOf(record, 'resolved') === 0) return false;
+    return this.ringOwners()?.mayMissSloppyWrites(recordKey) === true;
   }
 
   /** Deletes a collection that has no elements here, but not those that may still be in hints. */
