@@ -399,6 +399,18 @@ export const mutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'emptied-before-handoff',
+    why: 'a collection is deleted with its expiry while its elements are still in hints',
+    spec: 'spec/sim/partition-merges.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/transactions/transaction-view.ts',
+        find: 'if (!this.#mustKeepExpiry(staged)) ',
+        replace: '',
+      },
+    ],
+  },
+  {
     name: 'V7n',
     why: 'a hint is deleted before its target has synced it to disk',
     edits: [
