@@ -69,7 +69,7 @@ export const peerMessages = {
   stepDown: background(25, 'open'),
   /** The sender is shutting down. The reply confirms that no requests to it are outstanding. */
   shutdown: background(28, 'open'),
-  /** The sender has lost a member. The reply confirms that the member's last messages have arrived. */
+  /** Reports a lost link to a member. The reply confirms that the receiver has that member's last messages. */
   peerLost: background(29, 'open'),
 
   // Writes

@@ -97,7 +97,7 @@ export class Replication implements CommitWaiter, TimeoutListener {
   readonly #parts: Parts;
   /** The number of leading parts that have reached W. */
   #reached = 0;
-  /** The newest layout whose owners are included. */
+  /** The version of the newest layout whose owners this write is sent to. */
   #layout: number;
   #isPending = true;
   #isRecovering: boolean;

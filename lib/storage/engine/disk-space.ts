@@ -102,7 +102,7 @@ export class DiskSpace {
     this.#worker.runEvery(measureEveryMs);
   }
 
-  /** A consolidation uses temporary space, and measures when it is done. */
+  /** Skips the measurement during a consolidation, whose temporary files would distort it. */
   #measureIfQuiet(): Promise<void> | undefined {
     return this.#consolidating === undefined ? this.measure() : undefined;
   }

@@ -91,7 +91,7 @@ export interface Storage {
   compact(range: KeyRange): Promise<void>;
   /** Merges all earlier batches into the tables and removes the logs that held them. */
   consolidate(): Promise<void>;
-  /** Roughly how much temporary disk space a consolidation or a reopening would need now. */
+  /** Estimates the temporary disk space needed to run `consolidate` or to reopen the storage. */
   consolidationBytes(): Promise<number>;
   /** Returns the approximate size on disk. */
   sizeBytes(): Promise<number>;

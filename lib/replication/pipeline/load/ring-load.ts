@@ -84,7 +84,7 @@ export abstract class RingLoad extends BatchLoad implements LeafCheckListener {
     this.#hasRenewedLease = false;
   }
 
-  /** Loads for another run. `added` are the local keys that are not among the `checkedKeys`. */
+  /** Loads the keys for a rerun of the batch. `added` are the local keys that still need a quorum read. */
   resume(added: readonly RecordKey[], prerequisite: Promise<boolean> | undefined): void {
     this.#prerequisite = prerequisite;
     if (this.scope === 'none') this.loadQuorum('configured');

@@ -54,7 +54,7 @@ export interface CommitMode<Load extends BatchLoad = BatchLoad> {
   retry(request: WriteRequest, error: unknown): boolean;
   /** Returns the error for the client, which also depends on the earlier attempts. */
   errorToReport(request: WriteRequest, error: unknown): unknown;
-  /** Returns a function that produces the result in place of the failed request, if one may. */
+  /** Returns another way to run the failed request, such as key by key, or undefined if none is safe. */
   fallbackFor(request: WriteRequest, failure: unknown): (() => MaybePromise<unknown>) | undefined;
   /** Returns the resources that `admit` and `route` have acquired. */
   release(request: WriteRequest, hasSucceeded: boolean): void;

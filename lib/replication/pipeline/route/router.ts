@@ -67,7 +67,7 @@ export class Router {
     this.#listener = listener;
   }
 
-  /** Returns true if the request is to execute on this node now. */
+  /** Returns true if this node should execute the request now. */
   route(request: WriteRequest, rules: RouteRules): boolean {
     this.#sequence += 1;
     request.sequence = this.#sequence;
