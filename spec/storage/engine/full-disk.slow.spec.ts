@@ -37,6 +37,23 @@ class BackloggedStorage extends LevelStorage {
   }
 }
 
+/**
+ * A compaction that ends or fails after the disk has filled frees a varying amount of space, which
+ * is sometimes enough to resume writes. This storage reports none of it while `isTaken` returns true,
+ * as if another program took it at once.
+ */
+class ContendedStorage extends BackloggedStorage {
+  constructor(directory: string, isTaken: () => boolean) {
+    super(directory, system);
+    const freeBytes = this.files.freeBytes.bind(this.files);
+    this.files.freeBytes = async () => (isTaken() ? 0 : freeBytes());
+  }
+
+  override async orphanedBytes(): Promise<number> {
+    return 0;
+  }
+}
+
 async function fillUp(path: string): Promise<void> {
   const file = await open(path, 'w');
   const failure = await captureError(
@@ -93,7 +110,7 @@ describe('Store on a full disk', () => {
 
   after(async () => {
     if (directory === '') return;
-    await run('umount', [directory]);
+    await run('umount', ['--lazy', directory]);
     await rm(directory, { recursive: true });
   });
 
@@ -229,9 +246,11 @@ describe('Store on a full disk', () => {
     const writable = new Promise<void>((resolve) => {
       reopened = resolve;
     });
+    let isFreed = false;
     const start = async (): Promise<Store> => {
-      const engine = new BackloggedStorage(join(directory, 'data'), system);
-      const store = new Store(new BufferedStorage(engine, system), system, {
+      const isTaken = (): boolean => !isFreed && store.state === 'fenced';
+      const engine = new ContendedStorage(join(directory, 'data'), isTaken);
+      const store: Store = new Store(new BufferedStorage(engine, system), system, {
         ...storeOptions,
         ballastBytes: 24 * 1024 * 1024,
         onReopened: () => reopened(),
@@ -257,6 +276,8 @@ describe('Store on a full disk', () => {
     }
     expect(acknowledged.length).to.be.above(1000);
     await expectAll(store);
+    // Without free space, closing cannot flush the commit log, so each start has to replay it.
+    await fillUp(join(directory, 'rest'));
     for (let restart = 0; restart < 2; restart += 1) {
       await store.close();
       // Simulate another program using up all remaining space.
@@ -268,7 +289,8 @@ describe('Store on a full disk', () => {
       });
       await expectAll(store);
     }
-    for (const name of ['filler', 'more0', 'more1']) await rm(join(directory, name));
+    for (const name of ['filler', 'rest', 'more0', 'more1']) await rm(join(directory, name));
+    isFreed = true;
     await writable;
     await new TestStoreWriter(store, system).write('late', 'late'.repeat(2000));
     acknowledged.push('late');
