@@ -1,6 +1,8 @@
 /** `maxmemory` in simulated rings (rule: eviction). */
+
 import { expect } from 'chai';
 import type { CommandArg } from './sim-connection.ts';
+import type { SimNetworkOptions } from './sim-network.ts';
 import { SimRing } from './sim-ring.ts';
 
 const limit = 100_000;
@@ -8,9 +10,12 @@ const value = 'x'.repeat(900);
 const range = (length: number) => Array.from({ length }, (_, at) => at);
 const outOfMemory = /^-OOM command not allowed when used memory > 'maxmemory'/;
 
-function start(nodes: number, policy: string, maxmemory = limit) {
+/** A stalled link delays a node's report that it is short of room, and so adds to its excess. */
+const withoutStalls: SimNetworkOptions = { delayMs: (random) => 0.1 + random.below(400) / 1000 };
+
+function start(nodes: number, policy: string, maxmemory = limit, network: SimNetworkOptions = {}) {
   const directives = { maxmemory: `${maxmemory}`, 'maxmemory-policy': policy };
-  return new SimRing(nodes, { nodes, directives }).bootstrap();
+  return new SimRing(nodes, { nodes, directives, network }).bootstrap();
 }
 
 function pipeline(ring: SimRing, requests: readonly (readonly CommandArg[])[], node = 0) {
@@ -32,7 +37,7 @@ for (const nodes of [1, 4]) {
   describe(`eviction on ${nodes} node(s)`, () => {
     for (const policy of ['allkeys-lru', 'allkeys-lfu']) {
       it(`${policy} stays near the limit and keeps the keys in use`, async () => {
-        const ring = await start(nodes, policy);
+        const ring = await start(nodes, policy, limit, withoutStalls);
         const hot = range(10).map((at) => `{hot}${at}`);
         await pipeline(
           ring,
@@ -44,11 +49,7 @@ for (const nodes of [1, 4]) {
               ? ['HSET', `${round} ${at}`, 'a', value]
               : ['SET', `${round} ${at}`, value],
           );
-          // The writes of one pipeline are admitted together, so their size adds to the excess.
-          for (let at = 0; at < writes.length; at += 5) {
-            const replies = await pipeline(ring, writes.slice(at, at + 5), round % nodes);
-            expect(errorsIn(replies)).to.deep.equal([]);
-          }
+          expect(errorsIn(await pipeline(ring, writes, round % nodes))).to.deep.equal([]);
           await pipeline(
             ring,
             hot.map((key) => ['GET', key]),
