@@ -19,6 +19,7 @@ import { decodeRecord, encodeCausalState, recordBytes } from '../../model/causal
 import { withoutFlushed } from '../../model/causal/visibility.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import { distinctKeys, type RecordKey } from '../../storage/records/record-key.ts';
+import { transferMs } from '../messaging/deadlines.ts';
 import type { BatchedRequest, BatchTarget } from '../messaging/request-batcher.ts';
 import { RequestBatcher } from '../messaging/request-batcher.ts';
 import type { AtomicReadResult, KeyValues } from '../operations/coordinator.ts';
@@ -51,16 +52,19 @@ export class AtomicReads {
   }
 
   read(recordKeys: readonly RecordKey[], r: number): MaybePromise<AtomicReadResult> {
-    const { ring } = this.#deps;
+    const { ring, system } = this.#deps;
     const first = recordKeys[0] as RecordKey;
     // Write-backs can spread one key of a transaction as soon as two owners hold all of it.
     const needed = Math.max(r, ring.countUp(ring.ownersOf(first.slot)) - 1);
-    const compared = this.#admit(first, () => this.#compare(recordKeys, needed, 1));
-    return andThen(
-      compared,
-      (values): MaybePromise<AtomicReadResult> =>
-        values === undefined ? this.#readTwice(recordKeys, needed) : this.#confirmExpiries(values),
-    );
+    let startedAtMs = 0;
+    const compared = this.#admit(first, () => {
+      startedAtMs = system.clock.monotonicMs();
+      return this.#compare(recordKeys, needed, 1);
+    });
+    return andThen(compared, (values): MaybePromise<AtomicReadResult> => {
+      if (values !== undefined) return this.#confirmExpiries(values);
+      return this.#readTwice(recordKeys, needed, system.clock.monotonicMs() - startedAtMs);
+    });
   }
 
   /** Returns undefined unless `needed` owners agree. */
@@ -77,17 +81,22 @@ export class AtomicReads {
     });
   }
 
-  async #readTwice(recordKeys: readonly RecordKey[], r: number): Promise<AtomicReadResult> {
+  /** The rounds share one request timeout, of which `waitedMs` has been used. */
+  async #readTwice(
+    recordKeys: readonly RecordKey[],
+    r: number,
+    waitedMs: number,
+  ): Promise<AtomicReadResult> {
     const distinct = distinctKeys(recordKeys);
     const versions = new Map<string, Buffer>();
-    const fits = await this.#readEach(distinct, r, ({ id }, record) => {
+    const first = await this.#readEach(distinct, r, waitedMs, ({ id }, record) => {
       versions.set(id, encodeCausalState(record));
     });
-    if (!fits) return 'too-large';
+    if (!first.fits) return 'too-large';
     // This node's own transactions may reach a peer's disk before its own.
     await awaitAll(distinct, (recordKey) => this.#deps.unreplicated.pendingFor(recordKey));
     const unchanged = new Map<string, VisibleValue | undefined>();
-    await this.#readEach(distinct, r, ({ id }, record) => {
+    await this.#readEach(distinct, r, first.waitedMs, ({ id }, record) => {
       if (versions.get(id)?.equals(encodeCausalState(record)))
         unchanged.set(id, visibleBySlowestClock(this.#deps, record));
     });
@@ -95,22 +104,31 @@ export class AtomicReads {
     return this.#confirmExpiries(recordKeys.map(({ id }) => unchanged.get(id)));
   }
 
-  /** Returns false if it stopped because the records are too large. */
+  /**
+   * Stops early if the records are too large. The returned `waitedMs` includes the slowest read,
+   * except for its transfer time and its wait for the throttle.
+   */
   async #readEach(
     recordKeys: readonly RecordKey[],
     r: number,
+    earlierMs: number,
     onRecord: (recordKey: RecordKey, record: Record) => void,
-  ): Promise<boolean> {
+  ): Promise<{ fits: boolean; waitedMs: number }> {
+    const { clock } = this.#deps.system;
     let bytes = 0;
+    let waitedMs = earlierMs;
     const read = (recordKey: RecordKey): MaybePromise<void> => {
       if (bytes > maxReadBytes) return undefined;
-      return andThen(this.#reads.readRecord(recordKey, r, true), (record) => {
-        bytes += recordBytes(record);
+      const sinceMs = clock.monotonicMs() - earlierMs;
+      return andThen(this.#reads.readRecordSince(recordKey, r, sinceMs), (record) => {
+        const size = recordBytes(record);
+        bytes += size;
+        waitedMs = Math.max(waitedMs, clock.monotonicMs() - sinceMs - transferMs(size));
         onRecord(recordKey, record);
       });
     };
     await awaitAll(recordKeys, (recordKey) => this.#admit(recordKey, () => read(recordKey)));
-    return bytes <= maxReadBytes;
+    return { fits: bytes <= maxReadBytes, waitedMs };
   }
 
   #confirmExpiries(values: KeyValues): MaybePromise<KeyValues> {

@@ -115,6 +115,11 @@ export class DigestReads {
     return this.#read(recordKey, r, this.#recordMapper, strict, source);
   }
 
+  /** Like a strict `readRecord`, for a request whose timeout has been running since `startedAtMs`. */
+  readRecordSince(recordKey: RecordKey, r: number, startedAtMs: number): MaybePromise<Record> {
+    return this.#read(recordKey, r, this.#recordMapper, true, undefined, startedAtMs);
+  }
+
   /**
    * Reads the record for a write, without waiting for lagging replicas. Fails with `-CLUSTERDOWN`.
    */
@@ -133,6 +138,7 @@ export class DigestReads {
     mapper: ResultMapper<T>,
     strict: boolean | undefined,
     source?: number,
+    startedAtMs?: number,
   ): MaybePromise<T> {
     const { ring, replica } = this.#deps;
     const owners = ring.ownersOf(recordKey.slot);
@@ -149,10 +155,19 @@ export class DigestReads {
       source: isRemoteSource ? source : undefined,
       strict,
     };
-    if ((isOwner && row === undefined) || ring.countUp(owners) < r)
-      return readQuorum(this.#deps, query);
+    if ((isOwner && row === undefined) || ring.countUp(owners) < r || this.#isLate(startedAtMs))
+      return readQuorum(this.#deps, query, startedAtMs);
     if (r === 1 && row !== undefined) return mapper.finalize(mapper.fromRow(recordKey, row));
-    return new DigestRead(this.#deps, query, row, this.#batcher, this.#readRepair).start();
+    return new DigestRead(this.#deps, query, row, this.#batcher, this.#readRepair).start(
+      startedAtMs,
+    );
+  }
+
+  /** True if half of the timeout has passed. Only a `QuorumRead` stops at the deadline. */
+  #isLate(startedAtMs: number | undefined): boolean {
+    if (startedAtMs === undefined) return false;
+    const { system, settings } = this.#deps;
+    return system.clock.monotonicMs() - startedAtMs > settings().timeoutMs / 2;
   }
 }
 
@@ -185,7 +200,7 @@ class DigestRead<T> extends OwnerQuery implements BatchedRequest {
   /** Owners that hold the same version as this node. */
   readonly #same: number[] = [];
   #responses = 0;
-  /** When the first request was made, once a member has responded, failed or been slow. */
+  /** The start of the timeout. By default it is taken from the first message to respond or be slow. */
   #startedAtMs: number | undefined;
 
   /** `row` is the borrowed local row, or undefined if this node is not an owner. */
@@ -208,7 +223,8 @@ class DigestRead<T> extends OwnerQuery implements BatchedRequest {
     this.#version = row ? stateDigest(replica.decodeRow(recordKey, row).state, mac) : emptyBytes;
   }
 
-  start(): Deferred<T> {
+  start(startedAtMs: number | undefined): Deferred<T> {
+    this.#startedAtMs = startedAtMs;
     this.askEnough();
     return this.outcome;
   }
