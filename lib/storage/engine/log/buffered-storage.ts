@@ -45,12 +45,13 @@ const chunkShare = 1 / 64;
 /** Log segment size as a fraction of the buffer. Smaller segments free their disk space sooner. */
 const fileShare = 1 / 8;
 /**
- * The whole buffer is flushed after `idleMs` without writes, or after `maxSlowPeriods` of that length in
- * each of which less than `idleShare` of it was written. The wait lets a slow writer's changes coalesce.
+ * The whole buffer is flushed after `idleMs` without writes, which makes room for the next burst. It is
+ * also flushed if less than `slowShare` of it was written in that time, but only once `backlogShare`
+ * of it is in use, so that a slow writer's changes coalesce.
  */
 const idleMs = 1000;
-const maxSlowPeriods = 10;
-const idleShare = 1 / 64;
+const slowShare = 1 / 64;
+const backlogShare = 1 / 4;
 /** Opening the engine takes about 30 ms per MB of MANIFEST. */
 const defaultMaxManifestBytes = 1024 * 1024;
 const defaultCheckIntervalMs = 60_000;
@@ -308,17 +309,18 @@ export class BufferedStorage implements Storage {
     buffer.publish();
     if (buffer.usedBytes > this.#bufferBytes * highWaterShare)
       flusher.flushDownTo(this.#bufferBytes * lowWaterShare);
-    this.#idleTimer ??= this.#flushIfIdle(buffer.end, 0);
+    this.#idleTimer ??= this.#flushIfIdle(buffer.end);
   }
 
-  #flushIfIdle(end: number, slowPeriods: number): Timer {
+  #flushIfIdle(end: number): Timer {
     return this.#system.timers.after(idleMs, () => {
       this.#idleTimer = undefined;
       if (this.#state === undefined) return;
       const { buffer, flusher } = this.#state;
-      const periods = buffer.end - end < this.#bufferBytes * idleShare ? slowPeriods + 1 : 0;
-      if (buffer.end === end || periods >= maxSlowPeriods) flusher.flushDownTo(0);
-      else this.#idleTimer = this.#flushIfIdle(buffer.end, periods);
+      const isSlow = buffer.end - end < this.#bufferBytes * slowShare;
+      const hasBacklog = buffer.usedBytes > this.#bufferBytes * backlogShare;
+      if (buffer.end === end || (isSlow && hasBacklog)) flusher.flushDownTo(0);
+      else this.#idleTimer = this.#flushIfIdle(buffer.end);
     });
   }
 
