@@ -74,6 +74,8 @@ const defaultBallastBytes = 24 * 1024 * 1024;
 const maxSizeAgeMs = 5000;
 
 export class Store {
+  /** Called with the `firstExpiryMs` of each committed batch. */
+  onExpiryIndexed: (atMs: number) => void = noop;
   /** Resolves when the integrity scan that follows `open` finishes or is aborted. */
   readonly verified = new Deferred<IntegrityResult>();
   readonly bootNonce: number;
@@ -115,10 +117,11 @@ export class Store {
       beforeBatch: () => options.beforeBatch?.(),
       extraChanges: (number) => this.derived.changesFor(number),
       throttle: () => this.space.throttle(),
-      onCommitted: (number, { removedBytes, addedBytes }) => {
+      onCommitted: (number, { removedBytes, addedBytes, firstExpiryMs }) => {
         this.derived.onCommitted();
         this.#watermark.advance(number);
         this.#reclaimer.compactor.count(removedBytes, addedBytes);
+        this.onExpiryIndexed(firstExpiryMs);
       },
       onFailed: (error) => this.#beginFence(error),
       longWaits: options.longWaits,

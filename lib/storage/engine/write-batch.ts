@@ -4,7 +4,7 @@
  */
 import type { StoreError } from '../../base/errors.ts';
 import { type CounterChange, emptyTotals, type RowTotals, type StoreChange } from './batch-row.ts';
-import { isDataOrHintKey } from './keys.ts';
+import { cleanupIndexTime, isDataOrHintKey, keyFamilies } from './keys.ts';
 import { RowSetChecksum } from './row.ts';
 import type { RowChange } from './storage.ts';
 
@@ -42,6 +42,8 @@ export class WriteBatch {
   /** Bytes of records and hints that this batch deletes or replaces, and bytes that it writes. */
   removedBytes = 0;
   addedBytes = 0;
+  /** The earliest time among the entries that this batch adds to the index of expiring records. */
+  firstExpiryMs: number = Number.POSITIVE_INFINITY;
   /**
    * While set, the size limits are ignored so that an atomic group of writes stays in one batch.
    */
@@ -77,6 +79,8 @@ export class WriteBatch {
   #include({ key, row, previous }: StoreChange): void {
     // Omit `previous` so that the batch does not keep the old row in memory.
     this.changes.push({ key, row });
+    if (key[0] === keyFamilies.expires && row !== undefined)
+      this.firstExpiryMs = Math.min(this.firstExpiryMs, cleanupIndexTime(key));
     if (!isDataOrHintKey(key)) return;
     if (previous !== undefined) this.removedBytes += key.length + previous.length;
     if (row !== undefined) this.addedBytes += key.length + row.length;

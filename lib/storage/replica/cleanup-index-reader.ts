@@ -4,7 +4,8 @@
  * uncompacted tombstones. That range is therefore rescanned only periodically, to catch skipped and
  * late entries.
  */
-import { type CleanupIndexKind, cleanupIndexRange, parseCleanupIndexKey } from '../engine/keys.ts';
+import { noop } from '../../base/maybe-promise.ts';
+import { type CleanupIndexKind, cleanupIndexRange, cleanupIndexTime } from '../engine/keys.ts';
 import type { KeyRange } from '../engine/storage.ts';
 import type { Store } from '../engine/store.ts';
 import { readRowPages } from './rows/row-pages.ts';
@@ -21,22 +22,36 @@ export class CleanupIndexReader {
   readonly #store: Store;
   readonly #index: CleanupIndexKind;
   readonly #rescanMs: number;
+  readonly #lookAheadMs: number;
   /** Index time at which the forward scan resumes. */
   #nextMs = 0;
   /** The remaining time range of the current rescan. */
   #rescan = { nextMs: 0, untilMs: -1 };
   #lastRescanAtMs = Number.NEGATIVE_INFINITY;
   #positionAtRescanMs = 0;
+  /** The forward scan would find no entry before this time. */
+  #emptyUntilMs = 0;
 
-  /** An entry that still exists `rescanMs` after it was read is read again. */
-  constructor(store: Store, index: CleanupIndexKind, rescanMs: number) {
+  /**
+   * An entry that still exists `rescanMs` after it was read is read again. With `lookAheadMs`, a scan
+   * that finds nothing looks for the next entry, so that no cursor is opened until that is due. The
+   * caller must then report new entries to `onAdded`.
+   */
+  constructor(store: Store, index: CleanupIndexKind, rescanMs: number, lookAheadMs = 0) {
+    this.#lookAheadMs = lookAheadMs;
     this.#store = store;
     this.#index = index;
     this.#rescanMs = rescanMs;
   }
 
+  /** Call once an entry with this time has been committed. */
+  onAdded(atMs: number): void {
+    this.#emptyUntilMs = Math.min(this.#emptyUntilMs, atMs);
+  }
+
   /** Visits the entries that are due by wall-clock time `nowMs`, page by page. */
   async forEachDue(nowMs: number, visit: CleanupPageVisitor): Promise<void> {
+    if (nowMs < this.#nextMs - 1) this.#emptyUntilMs = 0;
     this.#nextMs = Math.min(this.#nextMs, nowMs);
     if (Math.abs(nowMs - this.#lastRescanAtMs) >= this.#rescanMs) {
       this.#rescan = { nextMs: 0, untilMs: this.#positionAtRescanMs - 1 };
@@ -47,10 +62,25 @@ export class CleanupIndexReader {
     const isComplete = await this.#read(nextMs, untilMs, visit, (atMs) => {
       this.#rescan = { nextMs: atMs, untilMs };
     });
-    if (!isComplete) return;
+    if (!isComplete || nowMs < this.#emptyUntilMs) return;
+    let isEmpty = true;
     await this.#read(this.#nextMs, nowMs, visit, (atMs) => {
+      if (atMs <= nowMs) isEmpty = false;
       this.#nextMs = atMs;
     });
+    if (isEmpty && this.#lookAheadMs > 0) await this.#lookAhead(nowMs);
+  }
+
+  async #lookAhead(nowMs: number): Promise<void> {
+    // Set first, so that entries that are added during the read can lower it.
+    this.#emptyUntilMs = nowMs + this.#lookAheadMs;
+    let firstMs: number | undefined = nowMs;
+    try {
+      const range = cleanupIndexRange(this.#index, this.#emptyUntilMs, nowMs + 1);
+      firstMs = await firstEntryTime(this.#store, range);
+    } finally {
+      if (firstMs !== undefined) this.onAdded(firstMs);
+    }
   }
 
   /**
@@ -66,7 +96,7 @@ export class CleanupIndexReader {
     if (fromMs > untilMs) return true;
     const range = cleanupIndexRange(this.#index, untilMs, fromMs);
     const isComplete = await forEachKeyPage(this.#store, range, (keys) => {
-      onProgress(parseCleanupIndexKey(keys[0] as Buffer).atMs);
+      onProgress(cleanupIndexTime(keys[0] as Buffer));
       return visit(keys);
     });
     if (isComplete) onProgress(untilMs + 1);
@@ -87,4 +117,15 @@ export async function forEachKeyPage(
     if (rows.length > 0 && !(await visit(rows.map(({ key }) => key)))) return false;
   }
   return true;
+}
+
+/** Returns the time of the first cleanup index entry in a range, or undefined if there is none. */
+export async function firstEntryTime(store: Store, range: KeyRange): Promise<number | undefined> {
+  const cursor = store.cursor(range);
+  try {
+    const [first] = await cursor.next(1);
+    return first && cleanupIndexTime(first.key);
+  } finally {
+    await cursor.close().catch(noop);
+  }
 }

@@ -7,7 +7,6 @@
  */
 
 import { StoreError } from '../../base/errors.ts';
-import { noop } from '../../base/maybe-promise.ts';
 import { expiryTimeMs } from '../../base/runtime/expiry-time.ts';
 import { forEachConcurrently } from '../../base/runtime/for-each-concurrently.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
@@ -18,7 +17,7 @@ import { cleanupIndexRange, cleanupIndexTime, parseCleanupIndexKey } from '../en
 import type { Store } from '../engine/store.ts';
 import { fieldIndexEntry } from '../records/field-expiry-index.ts';
 import { parseRecordKey, type RecordKey } from '../records/record-key.ts';
-import { forEachKeyPage } from './cleanup-index-reader.ts';
+import { firstEntryTime, forEachKeyPage } from './cleanup-index-reader.ts';
 import type { Replica } from './replica.ts';
 import { nonEmpty } from './rows/row-store.ts';
 
@@ -108,13 +107,9 @@ export class FieldSweeper {
 
   async #firstEntryAfter(atMs: number): Promise<number> {
     for (const untilMs of [atMs + lookAheadMs, Number.MAX_SAFE_INTEGER]) {
-      const cursor = this.#store.cursor(cleanupIndexRange('fields', untilMs, atMs + 1));
-      try {
-        const [first] = await cursor.next(1);
-        if (first !== undefined) return cleanupIndexTime(first.key);
-      } finally {
-        await cursor.close().catch(noop);
-      }
+      const range = cleanupIndexRange('fields', untilMs, atMs + 1);
+      const firstMs = await firstEntryTime(this.#store, range);
+      if (firstMs !== undefined) return firstMs;
     }
     return never;
   }

@@ -38,6 +38,8 @@ const stepRecords = 250;
 const tombstoneRetentionMs = 3000;
 /** Delay before a skipped cleanup index entry is examined again. */
 const rescanMs = 20_000;
+/** While no key is about to expire, the index is read at this interval instead of every period. */
+const lookAheadMs = 5000;
 
 export interface SweeperOptions {
   readonly databases: number;
@@ -83,10 +85,11 @@ export class Sweeper {
     this.deadElements.onCleared = (meta) => this.#purgeCleared(meta);
     this.fields = new FieldSweeper(replica, store, system);
     this.#due = {
-      expires: new CleanupIndexReader(store, 'expires', rescanMs),
+      expires: new CleanupIndexReader(store, 'expires', rescanMs, lookAheadMs),
       expired: new CleanupIndexReader(store, 'expired', rescanMs),
       deleted: new CleanupIndexReader(store, 'deleted', rescanMs),
     };
+    store.onExpiryIndexed = (atMs) => this.#due.expires.onAdded(atMs);
     this.#reclaimed = FlushTimestamps.none(options.databases);
     this.#expiry = this.#createWorker('key-expiry', () => this.#expire());
     this.#cleanup = this.#createWorker('dead-record-cleanup', () => this.#clean());
