@@ -237,8 +237,14 @@ class Comparison extends OwnerQuery implements BatchedRequest {
     if (this.#responseAt === 0 && !this.isEnded()) this.#onAgreed(member);
   }
 
+  override onSlow(target: BatchTarget): void {
+    this.startDeadline(target.atMs);
+    super.onSlow(target);
+  }
+
   /** Called once for each key. A truncated response has left the position among the keys unknown. */
-  onFailure({ member }: BatchTarget): void {
+  onFailure({ member, atMs }: BatchTarget): void {
+    this.startDeadline(atMs);
     if (this.#responseAt === 0) this.failOver(member);
     else this.#finish('unknown');
   }

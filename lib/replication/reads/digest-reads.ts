@@ -155,19 +155,12 @@ export class DigestReads {
       source: isRemoteSource ? source : undefined,
       strict,
     };
-    if ((isOwner && row === undefined) || ring.countUp(owners) < r || this.#isLate(startedAtMs))
+    if ((isOwner && row === undefined) || ring.countUp(owners) < r)
       return readQuorum(this.#deps, query, startedAtMs);
     if (r === 1 && row !== undefined) return mapper.finalize(mapper.fromRow(recordKey, row));
     return new DigestRead(this.#deps, query, row, this.#batcher, this.#readRepair).start(
       startedAtMs,
     );
-  }
-
-  /** True if half of the timeout has passed. Only a `QuorumRead` stops at the deadline. */
-  #isLate(startedAtMs: number | undefined): boolean {
-    if (startedAtMs === undefined) return false;
-    const { system, settings } = this.#deps;
-    return system.clock.monotonicMs() - startedAtMs > settings().timeoutMs / 2;
   }
 }
 
@@ -225,6 +218,7 @@ class DigestRead<T> extends OwnerQuery implements BatchedRequest {
 
   start(startedAtMs: number | undefined): Deferred<T> {
     this.#startedAtMs = startedAtMs;
+    if (startedAtMs !== undefined) this.startDeadline(startedAtMs);
     this.askEnough();
     return this.outcome;
   }
@@ -271,11 +265,13 @@ class DigestRead<T> extends OwnerQuery implements BatchedRequest {
 
   override onSlow(target: BatchTarget): void {
     this.#startedAtMs ??= target.atMs;
+    this.startDeadline(this.#startedAtMs);
     super.onSlow(target);
   }
 
   onFailure(target: BatchTarget): void {
     this.#startedAtMs ??= target.atMs;
+    this.startDeadline(this.#startedAtMs);
     this.failOver(target.member);
     this.#completeIfReached(target);
   }
@@ -315,9 +311,9 @@ class DigestRead<T> extends OwnerQuery implements BatchedRequest {
     else {
       const queried = [ring.self, ...this.#same, ...others.map(({ member }) => member)];
       const spares = spareOwners(this.#deps, recordKey, this.#query, queried);
-      writeBack(this.#deps, recordKey, merged, lagging, { sinceMs: target.atMs, spares }).listen(
-        settle,
-        () => this.#fallBack(),
+      const sinceMs = this.#startedAtMs ?? target.atMs;
+      writeBack(this.#deps, recordKey, merged, lagging, { sinceMs, spares }).listen(settle, () =>
+        this.#fallBack(),
       );
     }
     if (this.#isOwner || others.length > 1) this.#readRepair.add(recordKey, this.needed);

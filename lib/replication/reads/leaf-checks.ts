@@ -27,9 +27,9 @@ import type {
 } from '../messaging/request-batcher.ts';
 import type { DamageTracker } from '../quorum/damage-tracker.ts';
 import type { SlotHashes } from '../quorum/deps.ts';
-import { OwnerQuery, type QueryTargets } from './owner-query.ts';
+import { OwnerQuery, type OwnerQueryDeps, type QueryTargets } from './owner-query.ts';
 
-export interface LeafCheckDeps extends RequestBatcherDeps {
+export interface LeafCheckDeps extends RequestBatcherDeps, OwnerQueryDeps {
   readonly damage: DamageTracker;
   readonly lastMessages: Pick<FailedPeerDrain, 'hasRecentDisconnect' | 'allDrained'>;
   readonly store: Pick<Store, 'readable'>;

@@ -10,6 +10,7 @@ import type { BatchTarget } from '../messaging/request-batcher.ts';
 import type { TimeoutEntry, TimeoutListener, TimeoutQueue } from '../messaging/timeout-queue.ts';
 
 export interface OwnerQueryDeps {
+  readonly deadline: TimeoutQueue;
   readonly hedge: TimeoutQueue;
   readonly ring: RingView;
   readonly system: System;
@@ -41,6 +42,7 @@ export abstract class OwnerQuery implements TimeoutListener {
   #hedged = noMembers;
   #hedgeTimer: TimeoutEntry | undefined;
   #hedgeSinceMs = 0;
+  #deadline: TimeoutEntry | undefined;
   #isEnded = false;
 
   constructor(deps: OwnerQueryDeps, { owners, spares = noMembers, needed, source }: QueryTargets) {
@@ -77,6 +79,20 @@ export abstract class OwnerQuery implements TimeoutListener {
   protected end(): void {
     this.#isEnded = true;
     this.#hedgeTimer?.cancel();
+    this.#deadline?.cancel();
+  }
+
+  /**
+   * Limits the whole query to the request timeout, counted from `sinceMs`. Each of its messages has a
+   * timeout of its own, so this is needed only if they are not all sent at that time.
+   */
+  protected startDeadline(sinceMs: number): void {
+    if (this.#isEnded) return;
+    this.#deadline ??= this.#deps.deadline.add({ onTimeout: () => this.onDeadline() }, sinceMs);
+  }
+
+  protected onDeadline(): void {
+    this.onNoMemberLeft();
   }
 
   protected isWaiting(): boolean {

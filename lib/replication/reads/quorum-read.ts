@@ -29,7 +29,7 @@ import type { Replica } from '../../storage/replica/replica.ts';
 import { timeoutForSize } from '../messaging/deadlines.ts';
 import { headerForRead, headerForWrite } from '../messaging/message-header.ts';
 import { encodeReplicate } from '../messaging/replicate-messages.ts';
-import type { TimeoutEntry, TimeoutQueue } from '../messaging/timeout-queue.ts';
+import type { TimeoutQueue } from '../messaging/timeout-queue.ts';
 import type { OperationCounts } from '../operations/operation-counts.ts';
 import { isStrict } from '../operations/quorum-policy.ts';
 import { isPeerCorruptionError } from '../quorum/damage-tracker.ts';
@@ -90,7 +90,6 @@ export class QuorumRead extends OwnerQuery {
   /** Owners whose copy of the record is corrupt. */
   readonly #corrupt: number[] = [];
   #hasRepairedCorrupt = false;
-  #deadlineWait: TimeoutEntry | undefined;
 
   constructor(
     deps: QuorumReadDeps,
@@ -114,7 +113,7 @@ export class QuorumRead extends OwnerQuery {
   }
 
   start(): Deferred<Record> {
-    const { ring, deadline } = this.#deps;
+    const { ring } = this.#deps;
     const ownersUp = ring.countUp(this.owners);
     const reachable = ownersUp < this.needed ? ownersUp + ring.countUp(this.spares) : ownersUp;
     if (reachable < this.needed) {
@@ -124,8 +123,7 @@ export class QuorumRead extends OwnerQuery {
     if (this.owners.includes(ring.self)) this.askNext();
     else this.askEnough();
     this.startHedging(this.#startedAtMs);
-    if (this.outcome.pending)
-      this.#deadlineWait = deadline.add({ onTimeout: () => this.#expire() }, this.#startedAtMs);
+    this.startDeadline(this.#startedAtMs);
     return this.outcome;
   }
 
@@ -142,12 +140,6 @@ export class QuorumRead extends OwnerQuery {
 
   protected onNoMemberLeft(): void {
     if (!this.isWaiting() && !this.#repairCorrupt()) this.#fail(this.#tracker.recordCount);
-  }
-
-  /** Also cancels the deadline, so that it does not keep this read in memory. */
-  protected override end(): void {
-    super.end();
-    this.#deadlineWait?.cancel();
   }
 
   /**
@@ -302,7 +294,7 @@ export class QuorumRead extends OwnerQuery {
   /**
    * Fails the read at its deadline, or extends the deadline if a member reported a large record.
    */
-  #expire(): void {
+  protected override onDeadline(): void {
     const { system, settings } = this.#deps;
     const extraMs = timeoutForSize(this.#deps, this.#recordBytes) - settings().timeoutMs;
     const fail = (): void => this.#fail(this.#tracker.recordCount);

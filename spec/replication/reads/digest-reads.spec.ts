@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { Deferred } from '../../../lib/base/maybe-promise.ts';
 import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
+import { PeerError } from '../../../lib/cluster/transport/transport.ts';
 import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
 import { visibleSibling } from '../../../lib/model/causal/visibility.ts';
 import type { VisibleValue } from '../../../lib/model/strings/update.ts';
@@ -155,6 +156,26 @@ describe('digest reads', () => {
     }
     const seen = await readAll(harness, reader, recordKeys, 2);
     expect(seen.map((one) => one?.bytes.toString())).to.deep.equal(['1', '1']);
+    await harness.end();
+  });
+
+  it('end at the request timeout although each owner gets a full timeout', async () => {
+    const harness = await ReplicationHarness.of(1, 'abc');
+    const { deps } = harness.node('a');
+    deps.ring.isOverdue = () => false;
+    deps.transport.call = (_peer, _kind, _body, timeoutMs) => {
+      const reply = new Deferred<Buffer>();
+      deps.system.timers.after(timeoutMs, () => reply.reject(new PeerError('timeout')));
+      return reply;
+    };
+    const recordKey = recordKeyOf('k', 0);
+    await harness.node('a').mergeRecord(recordKey, written(1));
+    let failure: Error | undefined;
+    Promise.resolve(new DigestReads(deps).read(recordKey, 2)).catch((error) => {
+      failure = error;
+    });
+    await harness.time.advance(deps.settings().timeoutMs + 50);
+    expect(failure?.message).to.match(/^CLUSTERDOWN /);
     await harness.end();
   });
 
