@@ -279,7 +279,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'B20',
     why: 'a new owner bootstraps from a single old owner, the least preferred one',
-    only: 'changing',
+    spec: 'spec/replication/handoff/partition-bootstrap.spec.ts',
     edits: [
       {
         file: 'lib/replication/handoff/partition-bootstrap.ts',
