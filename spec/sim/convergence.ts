@@ -254,7 +254,9 @@ export async function checkUsable(
       reportViolation('I22', `n${node + 1} cannot change ${key}: ${execReply}`);
   }
   const lives = ring.machines.reduce((sum, machine) => sum + machine.incarnation, 0);
-  const maxEvents = maxEventsPerNode * ring.present.length + maxEventsPerIncarnation * lives;
+  // A node that was removed from the ring may still be running.
+  const running = ring.machines.filter(({ isUp }, at) => isUp || ring.present.includes(at)).length;
+  const maxEvents = maxEventsPerNode * running + maxEventsPerIncarnation * lives;
   const isBusy = (): boolean => ring.time.eventsPending > maxEvents;
   const endMs = ring.time.nowMs + plan.timeoutMs + idleAfterMs + plan.chaos.delayMaxMs;
   while (isBusy() && ring.time.nowMs < endMs) await ring.time.advance(pollMs);

@@ -219,7 +219,8 @@ export class ReplyChecker {
     const { ledger, ring, reportViolation } = this.#checks;
     if (typeof reply !== 'string') return;
     const writes = ledger.historyOf(operation.key).writes.filter(({ text }) => text === reply);
-    if (writes.length === 0 && nodesWithDataLoss.size === 0) {
+    const isKnown = writes.length > 0 || this.#isMergedCount(operation.key, reply);
+    if (!isKnown && nodesWithDataLoss.size === 0) {
       reportViolation(
         'I26',
         `#${operation.id} read ${formatReply(reply)} from ${operation.key}, which was never written`,
@@ -237,6 +238,14 @@ export class ReplyChecker {
         `#${operation.id} read the expired value ${formatReply(reply)} from ${operation.key}`,
       );
     }
+  }
+
+  /** Concurrent increments on several nodes add up to a total that no single write contains. */
+  #isMergedCount(key: string, reply: string): boolean {
+    const { writes } = this.#checks.ledger.historyOf(key);
+    if (new Set(writes.map(({ dot }) => dot.actor)).size < 2) return false;
+    const sent = this.#history.changesOf(key).filter(({ operation }) => operation.kind === 'incr');
+    return /^[1-9]\d*$/.test(reply) && Number(reply) <= sent.length;
   }
 
   #checkWrite(running: TrackedOperation, key: string): void {
