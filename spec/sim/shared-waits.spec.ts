@@ -285,3 +285,21 @@ describe('the worker workload', () => {
     });
   }
 });
+
+describe('a woken client that pops a newer element in strict mode', () => {
+  it('leaves the older element to another client', async () => {
+    const ring = await createRing({ directives: { 'quorum-strict': 'yes' } });
+    for (let gapMs = 0; gapMs < 12; gapMs += 1) {
+      const key = `stack:${gapMs}`;
+      const replies: string[] = [];
+      for (const node of ring.present) block(ring, node, ['BLPOP', key, 0], replies);
+      await ring.time.advance(300);
+      for (const node of ring.present) {
+        block(ring, node, ['LPUSH', key, node], []);
+        await ring.time.advance(gapMs / 2);
+      }
+      await ring.time.advance(500);
+      expect(replies, key).to.have.length(nodes);
+    }
+  });
+});

@@ -263,6 +263,9 @@ export class ElementTracker {
         return;
       }
     } else if (exists || existed) this.onElement(recordKey, exists);
+    // An ordered batch stores only the last row of an element that it has added and popped. If a woken
+    // client popped it, the element for which that client was woken still needs a consumer.
+    else if (row !== undefined && !this.#isRemoteWrite) this.onElement(recordKey, true);
     if (exists && !existed) this.#onElementAdded(recordKey, row as Buffer);
     const isGone = existed && !exists && !isFromTransaction;
     if (isGone && this.#isEmptyCollection(parentRecordKey(recordKey)))
