@@ -69,7 +69,7 @@ export const peerMessages = {
   stepDown: background(25, 'open'),
   /** The sender is shutting down. The reply confirms that no requests to it are outstanding. */
   shutdown: background(28, 'open'),
-  /** Reports a lost link to a member. The reply confirms that the receiver has that member's last messages. */
+  /** Reports a lost link to a member. The receiver replies once it has received that member's last messages. */
   peerLost: background(29, 'open'),
 
   // Writes

@@ -115,7 +115,7 @@ export class DigestReads {
     return this.#read(recordKey, r, this.#recordMapper, strict, source);
   }
 
-  /** Like a strict `readRecord`, for a request whose timeout has been running since `startedAtMs`. */
+  /** Reads the record from owners only. The request timeout counts from `startedAtMs`. */
   readRecordSince(recordKey: RecordKey, r: number, startedAtMs: number): MaybePromise<Record> {
     return this.#read(recordKey, r, this.#recordMapper, true, undefined, startedAtMs);
   }

@@ -74,7 +74,7 @@ const defaultBallastBytes = 24 * 1024 * 1024;
 const maxSizeAgeMs = 5000;
 
 export class Store {
-  /** Called with the `firstExpiryMs` of each committed batch. */
+  /** Called after each commit with the earliest expiry time that it indexed, or infinity if none. */
   onExpiryIndexed: (atMs: number) => void = noop;
   /** Resolves when the integrity scan that follows `open` finishes or is aborted. */
   readonly verified = new Deferred<IntegrityResult>();

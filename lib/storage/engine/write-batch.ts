@@ -42,7 +42,7 @@ export class WriteBatch {
   /** Bytes of records and hints that this batch deletes or replaces, and bytes that it writes. */
   removedBytes = 0;
   addedBytes = 0;
-  /** The earliest time among the entries that this batch adds to the index of expiring records. */
+  /** The earliest expiry time that this batch adds to the expiry index, or infinity if it adds none. */
   firstExpiryMs: number = Number.POSITIVE_INFINITY;
   /**
    * While set, the size limits are ignored so that an atomic group of writes stays in one batch.

@@ -29,7 +29,7 @@ export class CleanupIndexReader {
   #rescan = { nextMs: 0, untilMs: -1 };
   #lastRescanAtMs = Number.NEGATIVE_INFINITY;
   #positionAtRescanMs = 0;
-  /** The forward scan would find no entry before this time. */
+  /** No unvisited entry is due before this time, so the forward scan is skipped until then. */
   #emptyUntilMs = 0;
 
   /**
@@ -44,7 +44,7 @@ export class CleanupIndexReader {
     this.#rescanMs = rescanMs;
   }
 
-  /** Call once an entry with this time has been committed. */
+  /** Reports a newly committed index entry, so that scans are not skipped once it is due at `atMs`. */
   onAdded(atMs: number): void {
     this.#emptyUntilMs = Math.min(this.#emptyUntilMs, atMs);
   }
