@@ -36,6 +36,7 @@
  * `coverage-marks.ts`.
  */
 
+import { root } from '../support/root.ts';
 import { spawnSync } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { exitWithUsageError, parseOptions } from '../support/script-options.ts';
@@ -163,13 +164,23 @@ async function detectByPlan(mutant: Mutant): Promise<string | undefined> {
   return found && `seed ${found.seed}: ${firstLineOf(found.failures)}`;
 }
 
-/** Returns the title of the first test that fails with the mutant. */
+/** Returns the title of the first test that fails with the mutant, if it passes without it. */
 async function detectByTest(name: string, spec: string): Promise<string | undefined> {
   const { directory, remove } = await applyMutant(name);
-  const args = ['mocha', '--bail', '--reporter', 'tap', spec];
-  const { stdout } = spawnSync('npx', args, { cwd: directory, encoding: 'utf8' });
+  const title = /^not ok \d+ (.*)/m.exec(runMocha(directory, spec))?.[1];
   await remove();
-  return /^not ok \d+ (.*)/m.exec(stdout)?.[1];
+  if (title === undefined) return undefined;
+  // The title of a failed hook selects no test.
+  const control = runMocha(root, spec, ...(title.includes('" hook') ? [] : ['--fgrep', title]));
+  if (/^ok /m.test(control) && !/^not ok /m.test(control)) return title;
+  console.log(`does not pass without a mutant either: ${title}`);
+  return undefined;
+}
+
+/** Runs tests until one fails, and returns the report in TAP format. */
+function runMocha(cwd: string, ...args: readonly string[]): string {
+  const command = ['mocha', '--bail', '--reporter', 'tap', ...args];
+  return spawnSync('npx', command, { cwd, encoding: 'utf8' }).stdout;
 }
 
 /** Returns the first run that fails with the mutant and passes without it. */
