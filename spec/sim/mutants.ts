@@ -401,7 +401,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'emptied-before-handoff',
     why: 'a collection is deleted with its expiry while its elements are still in hints',
-    spec: 'spec/sim/partition-merges.spec.ts',
+    spec: 'spec/sim/sloppy-handoff.spec.ts',
     edits: [
       {
         file: 'lib/replication/transactions/transaction-view.ts',

@@ -1,5 +1,6 @@
 /** Sloppy writes that reach their owners late, in parts or out of order. */
 
+import { Deferred } from '../../lib/base/maybe-promise.ts';
 import { expect } from 'chai';
 import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import { SplitRing } from './split-ring.ts';
@@ -42,6 +43,23 @@ describe('the handoff of sloppy writes', () => {
     await split.ring.time.advance(5000);
   }
 
+  /** Lets each fallback send one batch of hints to each owner. Returns a function that resumes. */
+  function pauseHandoffAfterFirstBatch(): () => void {
+    const resumed = new Deferred<void>();
+    for (const { transport } of [split.ring.at(0), split.ring.at(1)]) {
+      if (transport === undefined) throw new Error('the node is down');
+      const call = transport.call.bind(transport);
+      const served = new Set<string>();
+      transport.call = (peer, kind, ...rest) => {
+        if (kind !== peerKinds.commit) return call(peer, kind, ...rest);
+        if (served.has(peer)) return resumed.then(() => call(peer, kind, ...rest));
+        served.add(peer);
+        return call(peer, kind, ...rest);
+      };
+    }
+    return () => resumed.resolve();
+  }
+
   it('does not hide a string behind the later parts of a large collection', async () => {
     await split.majority(`SET ${key} text`);
     await split.split();
@@ -78,6 +96,27 @@ describe('the handoff of sloppy writes', () => {
     await split.minority(`SADD ${key} late`);
     await healWhileReading();
     expect(await split.majority(`SMEMBERS ${key}`)).to.deep.equal(['late']);
+  });
+
+  it('keeps the expiry of a collection whose live items are still in hints', async () => {
+    const { ring } = split;
+    await split.split();
+    await split.minority(`SADD ${key} ${items.join(' ')}`, `EXPIRE ${key} 5`);
+    await ring.time.advance(8000);
+    await split.minority(`SADD ${key} late`, `EXPIRE ${key} 900`);
+    // The first batch holds the metadata and only expired items.
+    const resume = pauseHandoffAfterFirstBatch();
+    split.reconnect();
+    for (let reads = 0; reads < 20; reads += 1) {
+      await ring.time.advance(500);
+      await split.majority(`SCARD ${key}`);
+    }
+    expect(await split.majority(`SMEMBERS ${key}`)).to.deep.equal([]);
+    resume();
+    await split.heal();
+    await ring.time.advance(5000);
+    expect(await split.majority(`SMEMBERS ${key}`)).to.deep.equal(['late']);
+    expect(await split.majority(`TTL ${key}`)).to.be.within(800, 900);
   });
 
   it('does not revive a key that expired minutes ago', async () => {
