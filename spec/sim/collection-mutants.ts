@@ -171,7 +171,7 @@ export const collectionMutants: readonly Mutant[] = [
   {
     name: 'C14',
     why: 'removing the last locally known element also deletes elements that the owner missed',
-    only: 'overwrites',
+    spec: 'spec/sim/emptied-keys.slow.spec.ts',
     edits: [
       {
         file: 'lib/replication/transactions/emptied-keys.ts',
@@ -195,7 +195,7 @@ export const collectionMutants: readonly Mutant[] = [
   {
     name: 'C16',
     why: 'the coordinator writes elements while its metadata record is stale or missing',
-    only: 'overwrites',
+    spec: 'spec/sim/stale-metadata.spec.ts',
     edits: [
       {
         file: 'lib/replication/pipeline/load/quorum-loader.ts',

@@ -30,7 +30,7 @@ export const detectorMutants: readonly Mutant[] = [
   {
     name: 'suspicion-ignored',
     why: 'a node does not check a peer that gossip reports as suspect',
-    spec: 'spec/sim/failure-detection.spec.ts',
+    spec: 'spec/cluster/membership/peer-health.spec.ts',
     edits: [
       {
         file: 'lib/cluster/membership/peer-health.ts',

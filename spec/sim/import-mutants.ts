@@ -21,13 +21,18 @@ export const importMutants: readonly Mutant[] = [
     'isActive ? startedAtMs : undefined',
     'undefined',
   ),
-  mutant(
-    'import-repeats-uncertain',
-    'a write of unknown outcome is retried',
-    'lib/server/live-import/ring-writer.ts',
-    "if (code === 'uncertain' ||",
-    "if (code === 'uncertain') return; if (",
-  ),
+  {
+    name: 'import-repeats-uncertain',
+    why: 'a write of unknown outcome is retried',
+    spec: 'spec/sim/imports.spec.ts',
+    edits: [
+      {
+        file: 'lib/server/live-import/ring-writer.ts',
+        find: "if (code === 'uncertain' ||",
+        replace: "if (code === 'uncertain') return; if (",
+      },
+    ],
+  },
   mutant(
     'import-keeps-resume-point',
     'a crash resumes from the resume point of an earlier shutdown',
@@ -35,13 +40,18 @@ export const importMutants: readonly Mutant[] = [
     '{ record, checkpoint: undefined }',
     '{ record }',
   ),
-  mutant(
-    'import-keeps-stale-keys',
-    'a new snapshot is loaded over the old data',
-    'lib/server/live-import/live-import.ts',
-    'if (mayErase) await flushDataset(call);',
-    '',
-  ),
+  {
+    name: 'import-keeps-stale-keys',
+    why: 'a new snapshot is loaded over the old data',
+    spec: 'spec/sim/imports.spec.ts',
+    edits: [
+      {
+        file: 'lib/server/live-import/live-import.ts',
+        find: 'if (mayErase) await flushDataset(call);',
+        replace: '',
+      },
+    ],
+  },
   mutant(
     'import-without-majority',
     'an importer that missed the cutover keeps writing',

@@ -223,7 +223,7 @@ export const orderedMutants: readonly Mutant[] = [
   {
     name: 'ordered-runs-old-attempt',
     why: 'a delayed first attempt runs after its retry',
-    only: 'failovers',
+    spec: 'spec/sim/ordered-races.spec.ts',
     edits: [
       {
         file: 'lib/replication/pipeline/claim/claimer.ts',
@@ -247,8 +247,7 @@ export const orderedMutants: readonly Mutant[] = [
   {
     name: 'ordered-shows-part',
     why: 'a read sees one key of a proposal that a majority has not applied',
-    runs: 5000,
-    only: 'fencing',
+    spec: 'spec/sim/ordered-races.spec.ts',
     edits: [
       {
         file: 'lib/replication/ordered/acceptor.ts',

@@ -372,6 +372,14 @@ describe('PeerHealth with 30 peers', () => {
     expect(health.status(member)).to.equal('down');
   });
 
+  it('marks a frozen peer down within a second if another node suspects it', async () => {
+    const member = await justPinged();
+    network.pause(`n${member}`);
+    health.check(member);
+    await time.advance(silenceMs + 100);
+    expect(health.status(member)).to.equal('down');
+  });
+
   it('does not ping a peer that keeps responding to requests', async () => {
     const member = await justPinged();
     for (let left = 200; left > 0; left -= 1) {
