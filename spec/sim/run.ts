@@ -36,9 +36,9 @@
  * `coverage-marks.ts`.
  */
 
-import { root } from '../support/root.ts';
 import { spawnSync } from 'node:child_process';
 import { availableParallelism } from 'node:os';
+import { root } from '../support/root.ts';
 import { exitWithUsageError, parseOptions } from '../support/script-options.ts';
 import { applyMutant } from './apply-mutant.ts';
 import { Campaign, type CampaignSummary } from './campaign.ts';

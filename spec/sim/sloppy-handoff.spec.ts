@@ -1,7 +1,7 @@
 /** Sloppy writes that reach their owners late, in parts or out of order. */
 
-import { Deferred } from '../../lib/base/maybe-promise.ts';
 import { expect } from 'chai';
+import { Deferred } from '../../lib/base/maybe-promise.ts';
 import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import { SplitRing } from './split-ring.ts';
 import { maxTimestampLeadMs } from './workload-harness.ts';
