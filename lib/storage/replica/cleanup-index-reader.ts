@@ -44,7 +44,7 @@ export class CleanupIndexReader {
     this.#rescanMs = rescanMs;
   }
 
-  /** Reports a newly committed index entry, so that scans are not skipped once it is due at `atMs`. */
+  /** Records that a newly committed index entry is due at `atMs`, so that scanning resumes by then. */
   onAdded(atMs: number): void {
     this.#emptyUntilMs = Math.min(this.#emptyUntilMs, atMs);
   }

@@ -263,8 +263,8 @@ export class ElementTracker {
         return;
       }
     } else if (exists || existed) this.onElement(recordKey, exists);
-    // An ordered batch stores only the last row of an element that it has added and popped. If a woken
-    // client popped it, the element for which that client was woken still needs a consumer.
+    // If an ordered batch adds an element and pops it, only the tombstone is stored. The client that
+    // popped it may have been woken for a different element, so wake another client for that one.
     else if (row !== undefined && !this.#isRemoteWrite) this.onElement(recordKey, true);
     if (exists && !existed) this.#onElementAdded(recordKey, row as Buffer);
     const isGone = existed && !exists && !isFromTransaction;
