@@ -80,4 +80,28 @@ export const pipelineMutants: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'executes-while-fenced',
+    why: 'a node sends the other owners a write that its own storage rejects',
+    spec: 'spec/sim/fenced-storage.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/modes/ring-mode.ts',
+        find: 'this.#refuseIfFenced(execution);',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'caches-rejected-write',
+    why: "a cached collection keeps a peer's element that the storage has rejected",
+    spec: 'spec/storage/replica/collections.spec.ts',
+    edits: [
+      {
+        file: 'lib/storage/replica/collections/element-tracker.ts',
+        find: 'else this.collections.invalidate(recordKey);',
+        replace: '',
+      },
+    ],
+  },
 ];

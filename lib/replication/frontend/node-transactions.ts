@@ -83,7 +83,8 @@ export class NodeTransactions implements TransactionManager {
   }
 
   mayRunHere(_db: number, keys: readonly Buffer[]): boolean {
-    return keys.every((key) => this.#deps.ring.isOwner(slotOf(key)));
+    const { ring } = this.#deps;
+    return ring.acceptsWrites(ring.self) && keys.every((key) => ring.isOwner(slotOf(key)));
   }
 }
 

@@ -99,6 +99,11 @@ export class GroupCommit {
     return this.#committed;
   }
 
+  /** The error with which a new write would be rejected, or undefined if it would be accepted. */
+  get rejection(): StoreError | undefined {
+    return this.#rejection;
+  }
+
   /** Starts accepting writes, continuing the batch sequence after `row`. */
   resume(row: BatchRow): void {
     assert(this.#inFlight === undefined, 'no batch may be in flight while storage is being opened');

@@ -166,6 +166,11 @@ export class Store {
     return this.#check.degraded || this.#reads.corrupt.count > 0 ? 'degraded' : 'ok';
   }
 
+  /** See `GroupCommit.rejection`. */
+  get rejection(): StoreError | undefined {
+    return this.#commit.rejection;
+  }
+
   /** True until a scan has found out whether records are lost, at startup or after new damage. */
   get isUnverified(): boolean {
     return this.verified.pending || this.#check.isSuspect;

@@ -395,9 +395,8 @@ export class RecordStaging implements ReplicaStore {
     return pending;
   }
 
-  /** Invalidates the collection loads that have already recorded a write that was then rejected. */
   #onRejected(rows: readonly StagedRow[]): void {
-    for (const { recordKey } of rows) this.#elements.collections.invalidateLoad(recordKey);
+    for (const { recordKey } of rows) this.#elements.onRejected(recordKey);
   }
 
   /** A replaced collection takes its corrupt rows along, so that those elements can be written again. */

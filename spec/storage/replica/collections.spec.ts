@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { Deferred } from '../../../lib/base/maybe-promise.ts';
+import { Deferred, noop } from '../../../lib/base/maybe-promise.ts';
 import { plainSibling } from '../../../lib/model/causal/record.ts';
 import type { Store } from '../../../lib/storage/engine/store.ts';
 import { FlushTimestamps } from '../../../lib/storage/records/flush-timestamps.ts';
@@ -64,6 +64,30 @@ describe('collection cache', () => {
     await harness.run(staging.merge([{ recordKey, record }], onMerged, 'peer'));
     expect(await uncommitted).to.equal(recordKey);
     expect([elements.collections.countOf(meta), latest()]).to.deep.equal([1, undefined]);
+    await harness.end();
+  });
+
+  it("does not keep a peer's element that the fenced store has rejected", async () => {
+    const harness = await ReplicaHarness.started(1);
+    const { staging, elements } = harness.replica;
+    const meta = recordKeyOf('session');
+    const receive = (name: string) => {
+      const dot = { actor: 8, timestamp: 5 };
+      const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from('x'))] };
+      const recordKey = elementRecordKey(meta, 'hash', Buffer.from(name));
+      const stored = (async () => staging.merge([{ recordKey, record }], noop, 'peer'))();
+      return harness.run(stored.then(() => 'stored').catch(({ code }) => code));
+    };
+    const count = async () => {
+      await harness.run(elements.collections.load(meta, undefined));
+      return elements.collections.countOf(meta);
+    };
+    expect(await receive('first')).to.equal('stored');
+    harness.disk.setFreeBytes(0);
+    expect(await receive('failed')).to.equal('unknown');
+    expect(await count()).to.equal(1);
+    expect(await receive('rejected')).to.equal('full');
+    expect(await count()).to.equal(1);
     await harness.end();
   });
 });

@@ -1,6 +1,6 @@
 /** The rules that all commit modes of a ring share: admission, routing, slot locks and leases. */
 
-import { RedisError } from '../../../base/errors.ts';
+import { NotCoordinator, RedisError } from '../../../base/errors.ts';
 import type { MaybePromise } from '../../../base/maybe-promise.ts';
 import { estimateWorkMs } from '../../../cluster/transport/busy-periods.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
@@ -88,9 +88,24 @@ export abstract class RingMode
   abstract claim(load: RingLoad): boolean;
 
   commit(execution: Execution): void {
+    this.#refuseIfFenced(execution);
     this.startCommit(execution);
     execution.awaitOutcome();
     if (execution.usesRemoteKeys) this.#deps.counts.crossGroupTransactions += 1;
+  }
+
+  /**
+   * The other owners could acknowledge a write that the local store rejects. This node would then
+   * build on records that lack it (rule: write fence).
+   */
+  #refuseIfFenced({ request, rows }: Execution): void {
+    const { ring, store } = this.#deps;
+    const { rejection } = store;
+    const own = rejection && rows.find(({ isRemote }) => !isRemote);
+    if (own === undefined) return;
+    const mayMove = request.origin === 'peer' || (request.isForwardable && !request.wasRerouted);
+    const hasSuccessor = ring.coordinatorOf(own.recordKey.slot) !== undefined;
+    throw mayMove && hasSuccessor ? new NotCoordinator() : rejection;
   }
 
   protected abstract startCommit(execution: Execution): void;

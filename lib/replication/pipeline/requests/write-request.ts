@@ -1,7 +1,7 @@
 /** A request in the write pipeline, with the state that the stages share. */
 
 import type { ErrorCode } from '../../../base/error-codes.ts';
-import { RedisError } from '../../../base/errors.ts';
+import { hasCode, RedisError } from '../../../base/errors.ts';
 import type { MaybePromise } from '../../../base/maybe-promise.ts';
 import { Deferred } from '../../../base/maybe-promise.ts';
 import type { System, Timer } from '../../../base/runtime/interfaces.ts';
@@ -184,6 +184,11 @@ export abstract class WriteRequest<T = unknown> implements TimeoutListener {
   ): void;
   /** True if the request may replace a collection, whose elements it must then supersede. */
   abstract mayReplaceCollection(staged: StagedRecord): boolean;
+
+  /** True if the previous attempt has failed because its executor did not coordinate. */
+  get wasRerouted(): boolean {
+    return this.retries !== undefined && hasCode(this.retries.lastError, 'not-coordinator');
+  }
 
   /** The results of the asynchronous steps that earlier runs have started. */
   get steps(): StepCache {

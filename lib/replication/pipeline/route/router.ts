@@ -147,7 +147,9 @@ export class Router {
     const { slots } = request;
     if (request instanceof KeyRequest) return this.#chooseForKey(request);
     // A transaction that leases a known set of keys gains nothing from running elsewhere.
-    const prefersSelf = !request.isForwardable || (slots.length > 1 && request.access !== 'modify');
+    const isSelfAble = request.isReadOnly || ring.acceptsWrites(ring.self);
+    const prefersSelf =
+      !request.isForwardable || (slots.length > 1 && request.access !== 'modify' && isSelfAble);
     if (prefersSelf && slots.every((slot) => ring.isOwner(slot))) return ring.self;
     if (!request.isForwardable) return this.#selfIfAble(request);
     const target = request instanceof TransactionRequest ? request.options.target : undefined;
@@ -164,13 +166,15 @@ export class Router {
     return isAble ? this.#deps.ring.self : undefined;
   }
 
+  /** After a refusal, members that have stepped down are avoided: their storage may be fenced. */
   #responsiveOwner(preferred: number, request: WriteRequest): number {
     const { ring } = this.#deps;
-    const { coordinators, slots } = request;
+    const { coordinators, slots, wasRerouted } = request;
+    const isWilling = (member: number): boolean =>
+      coordinators.isResponsive(member) && (!wasRerouted || ring.isCoordinating(member));
     const isAble = (member: number): boolean =>
-      coordinators.isResponsive(member) &&
-      slots.every((slot) => ring.ownersOf(slot).includes(member));
-    return coordinators.isResponsive(preferred)
+      isWilling(member) && slots.every((slot) => ring.ownersOf(slot).includes(member));
+    return isWilling(preferred)
       ? preferred
       : (ring.ownersOf(slots[0] ?? 0).find(isAble) ?? this.#selfIfAble(request) ?? preferred);
   }

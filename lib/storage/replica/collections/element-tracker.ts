@@ -241,6 +241,15 @@ export class ElementTracker {
     else this.#observeKey(recordKey, previous, row);
   }
 
+  /**
+   * Must be called if storage rejects a row that has been observed. A single node undoes its
+   * transaction, and so keeps the cached collection. Nothing undoes the write of a peer.
+   */
+  onRejected(recordKey: RecordKey): void {
+    if (this.#options.isOnlyDataHolder()) this.collections.invalidateLoad(recordKey);
+    else this.collections.invalidate(recordKey);
+  }
+
   #observeElement(
     recordKey: RecordKey,
     previous: Buffer | undefined,
