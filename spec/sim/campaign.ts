@@ -62,6 +62,11 @@ async function bundleWorker(directory: string): Promise<string> {
   return outfile;
 }
 
+/** Returns the first line of the first failure, which may span many lines. */
+export function firstLineOf([first = '']: readonly string[]): string {
+  return first.split('\n', 1)[0] ?? '';
+}
+
 export class Campaign {
   readonly #options: CampaignOptions;
   readonly #counts = new Map<string, number>();

@@ -36,18 +36,15 @@
  * `coverage-marks.ts`.
  */
 
-import { spawnSync } from 'node:child_process';
 import { availableParallelism } from 'node:os';
-import { root } from '../support/root.ts';
 import { exitWithUsageError, parseOptions } from '../support/script-options.ts';
-import { applyMutant } from './apply-mutant.ts';
-import { Campaign, type CampaignSummary } from './campaign.ts';
+import { Campaign, type CampaignSummary, firstLineOf } from './campaign.ts';
+import { checkMutants } from './check-mutants.ts';
 import { minRunsForCoverage, missingCoverageMarks } from './coverage-marks.ts';
-import { isLinear, planKinds, simulateSeed } from './kinds.ts';
+import { isLinear, planKinds } from './kinds.ts';
 import { shrinkLinear, simulateLinear } from './linear.ts';
 import { createLinearPlan } from './linear-plan.ts';
-import type { Mutant } from './mutant-types.ts';
-import { mutantRuns, mutants } from './mutants.ts';
+import { mutants } from './mutants.ts';
 import { createPlan } from './plan.ts';
 import { formatPlanTable, shrink } from './shrink.ts';
 import { type SimOutcome, simulate } from './simulate.ts';
@@ -76,7 +73,7 @@ if (values.only !== only) exitWithUsageError(`--only takes one of ${planKinds.jo
 const runs = Number(values.runs ?? (values.seed === undefined ? 2000 : 1));
 const workers = Number(values.workers);
 
-const work = values.mutants ? checkMutants : values.shrink ? shrinkSeed : runSeeds;
+const work = values.mutants ? runMutants : values.shrink ? shrinkSeed : runSeeds;
 process.exitCode = await work();
 
 async function runSeeds(): Promise<number> {
@@ -140,83 +137,10 @@ async function shrinkLinearSeed(): Promise<number> {
   return 1;
 }
 
-async function checkMutants(): Promise<number> {
-  const wanted = values.mutant?.split(',') ?? mutants.map(({ name }) => name);
-  const selected = mutants.filter(({ name }) => wanted.includes(name));
-  let missed = 0;
-  for (const mutant of selected) {
-    const startMs = performance.now();
-    const found = await (mutant.spec
-      ? detectByTest(mutant.name, mutant.spec)
-      : detectByPlan(mutant));
-    if (found === undefined) missed += 1;
-    const verdict = found === undefined ? 'NOT FOUND' : `found by ${found}`;
-    const seconds = Math.round((performance.now() - startMs) / 1000);
-    console.log(`${mutant.name.padEnd(5)} ${seconds} s, ${verdict.slice(0, 150)}`);
-    console.log(`      ${mutant.why}`);
-  }
-  console.log(`${selected.length - missed} of ${selected.length} mutants found`);
-  return missed > 0 ? 1 : 0;
-}
-
-async function detectByPlan(mutant: Mutant): Promise<string | undefined> {
-  const found = await detectMutant(mutant);
-  return found && `seed ${found.seed}: ${firstLineOf(found.failures)}`;
-}
-
-/** Returns the title of the first test that fails with the mutant, if it passes without it. */
-async function detectByTest(name: string, spec: string): Promise<string | undefined> {
-  const { directory, remove } = await applyMutant(name);
-  const title = /^not ok \d+ (.*)/m.exec(runMocha(directory, spec))?.[1];
-  await remove();
-  if (title === undefined) return undefined;
-  // The title of a failed hook selects no test.
-  const control = runMocha(root, spec, ...(title.includes('" hook') ? [] : ['--fgrep', title]));
-  if (/^ok /m.test(control) && !/^not ok /m.test(control)) return title;
-  console.log(`does not pass without a mutant either: ${title}`);
-  return undefined;
-}
-
-/** Runs tests until one fails, and returns the report in TAP format. */
-function runMocha(cwd: string, ...args: readonly string[]): string {
-  const command = ['mocha', '--bail', '--reporter', 'tap', ...args];
-  return spawnSync('npx', command, { cwd, encoding: 'utf8' }).stdout;
-}
-
-/** Returns the first run that fails with the mutant and passes without it. */
-async function detectMutant({
-  name,
-  only = 'usual',
-  runs: budget = mutantRuns,
-}: Mutant): Promise<SimOutcome | undefined> {
-  for (let left = budget, next = first; left > 0; ) {
-    const failed: SimOutcome[] = [];
-    const campaign = new Campaign({
-      first: next,
-      runs: left,
-      mutant: name,
-      only,
-      maxFailures: 1,
-      workers,
-    });
-    const summary = await campaign.run((outcome) => {
-      if (outcome.failures.length > 0) failed.push(outcome);
-    });
-    for (const outcome of failed) {
-      const { failures } = await simulateSeed(outcome.seed, only);
-      if (failures.length === 0) return outcome;
-      console.log(`seed ${outcome.seed} fails without a mutant too: ${firstLineOf(failures)}`);
-    }
-    left -= summary.runs;
-    next = Math.max(next, ...failed.map(({ seed }) => seed + 1));
-    if (failed.length === 0) return undefined;
-  }
-  return undefined;
-}
-
-/** Returns the first line of the first failure, which may span many lines. */
-function firstLineOf([first = '']: readonly string[]): string {
-  return first.split('\n', 1)[0] ?? '';
+function runMutants(): Promise<number> {
+  const wanted = values.mutant?.split(',');
+  const selected = mutants.filter(({ name }) => wanted?.includes(name) ?? true);
+  return checkMutants(selected, { firstSeed: first, workers });
 }
 
 function printTrace({ trace }: SimOutcome): void {
