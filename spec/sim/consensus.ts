@@ -173,7 +173,7 @@ class ModelNode {
       const slots = random.shuffled(allSlots).slice(0, random.between(1, 2));
       try {
         await (random.chance(0.1)
-          ? this.#proposer.complete([...this.acceptor.held.values()])
+          ? this.#proposer.complete(this.acceptor.held.values())
           : this.#transact(slots));
       } catch (error) {
         if (!(error instanceof RoundFailure)) throw error;

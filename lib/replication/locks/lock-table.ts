@@ -9,6 +9,7 @@
 import { Fifo } from '../../base/fifo.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { awaitAll, Deferred, noop } from '../../base/maybe-promise.ts';
+import { TransientMap } from '../../base/transient-map.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 
 export interface LockRequest {
@@ -30,8 +31,8 @@ export function keyLockId(hash32: number): number {
 }
 
 export class LockTable {
-  readonly #holders = new Map<number, LockRequest>();
-  readonly #queues = new Map<number, LockQueue>();
+  readonly #holders = new TransientMap<number, LockRequest>();
+  readonly #queues = new TransientMap<number, LockQueue>();
   readonly #granted = new Fifo<LockRequest>();
   #isNotifying = false;
   #isAhead = false;
@@ -129,7 +130,7 @@ export class LockTable {
   /** Calls `start` after all requests that hold or await a lock now. */
   afterAll<T>(start: () => MaybePromise<T>): MaybePromise<T> {
     if (this.isEmpty) return start();
-    return awaitAll([...this.#holders.keys()], (id) => this.inTurn([id], noop)).then(start);
+    return awaitAll(this.#holders.keys(), (id) => this.inTurn([id], noop)).then(start);
   }
 
   /** Iterative, because a long queue of requests that finish at once would overflow the stack. */

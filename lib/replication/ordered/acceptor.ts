@@ -3,6 +3,7 @@
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { andThen, awaitAll, Deferred, noop } from '../../base/maybe-promise.ts';
 import type { Clock } from '../../base/runtime/interfaces.ts';
+import { TransientMap } from '../../base/transient-map.ts';
 import type { SlotHashes } from '../quorum/deps.ts';
 import type { AcceptorCore, Claim, Proposal } from './acceptor-core.ts';
 import { isSuperseded } from './acceptor-core.ts';
@@ -60,7 +61,7 @@ const lookBackMarginMs = 2000;
 
 export class Acceptor {
   readonly core: AcceptorCore;
-  readonly held: Map<number, HeldProposal> = new Map();
+  readonly held: TransientMap<number, HeldProposal> = new TransientMap();
   readonly #deps: AcceptorDeps;
   readonly #receipts: ReceiptLog;
   readonly #startedAtMs: number;
@@ -144,9 +145,9 @@ export class Acceptor {
           quietMs: nowMs - (this.#retriedAtMs.get(slot) ?? this.#startedAtMs),
         };
       }),
-      proposals: [...this.held.values()].filter(({ proposal }) =>
-        proposal.slots.some((slot) => slots.has(slot)),
-      ),
+      proposals: this.held
+        .values()
+        .filter(({ proposal }) => proposal.slots.some((slot) => slots.has(slot))),
       receipts: this.#receipts.find(lookUps, sinceMs),
     };
   }

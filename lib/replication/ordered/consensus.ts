@@ -7,6 +7,7 @@ import { andThen, Deferred, noop, runWithCallbacks } from '../../base/maybe-prom
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import type { Timer } from '../../base/runtime/interfaces.ts';
 import { sleepFor } from '../../base/runtime/interfaces.ts';
+import { TransientMap } from '../../base/transient-map.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import { PeerError } from '../../cluster/transport/transport.ts';
@@ -60,7 +61,7 @@ export class Consensus {
   /**
    * Callbacks that apply this node's in-flight proposals from their staged rows, by proposal ID.
    */
-  readonly ownWrites: Map<number, () => MaybePromise<unknown>> = new Map();
+  readonly ownWrites: TransientMap<number, () => MaybePromise<unknown>> = new TransientMap();
   readonly #deps: ConsensusDeps;
   /** The ids that have yet to be sent to each member. */
   readonly #settled = new Map<number, number[]>();
@@ -200,7 +201,7 @@ export class Consensus {
     if (topology.isChanging) topology.recheck();
     const cutoffMs = transport.busy.cutoffMs(system.clock.monotonicMs());
     const nowMs = system.clock.monotonicMs();
-    const abandoned = [...this.acceptor.held.values()].filter((held) => {
+    const abandoned = this.acceptor.held.values().filter((held) => {
       const { proposal, sender, sinceMs } = held;
       const isObsolete =
         proposal.layout < ring.oldest ||

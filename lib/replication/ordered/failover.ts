@@ -10,6 +10,7 @@
  */
 
 import { Deferred, noop } from '../../base/maybe-promise.ts';
+import { TransientMap } from '../../base/transient-map.ts';
 import type { PeerHealth } from '../../cluster/membership/peer-health.ts';
 import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import { PeerError } from '../../cluster/transport/transport.ts';
@@ -34,7 +35,7 @@ export class Failover implements Coordinators {
   readonly #avoided = new Set<number>();
   /** Cached reachability reports, keyed by the reporting member and its target. */
   readonly #witnesses = new Map<string, Witness>();
-  readonly #calls = new Map<Deferred<Buffer>, number>();
+  readonly #calls = new TransientMap<Deferred<Buffer>, number>();
 
   constructor(deps: FailoverDeps) {
     this.#deps = deps;
@@ -123,7 +124,7 @@ export class Failover implements Coordinators {
   #onSilent(silent: number): void {
     // Reports from an earlier outage no longer apply.
     for (const member of this.#deps.ring.others) this.#witnesses.delete(`${member} ${silent}`);
-    for (const [call, member] of this.#calls)
+    for (const [call, member] of this.#calls.entries())
       if (member === silent) call.reject(new PeerError('timeout'));
   }
 }

@@ -6,11 +6,12 @@
 
 import type { Deferred } from '../../base/maybe-promise.ts';
 import { noop } from '../../base/maybe-promise.ts';
+import { TransientMap } from '../../base/transient-map.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 
 export class UnreplicatedTransactions {
   /** The replication outcome of the latest transaction on each key, by key id. */
-  readonly #byKey = new Map<string, Deferred<void>>();
+  readonly #byKey = new TransientMap<string, Deferred<void>>();
   readonly #bySlot = new Map<number, readonly Deferred<void>[]>();
 
   /** Tracks `keys` until `outcome`, the replication of their transaction, settles. */

@@ -78,7 +78,7 @@ function createNodes(owners: readonly (readonly number[])[]) {
     async recoverHeld(node: number, limits: Reach) {
       reach = limits;
       const { acceptor, proposer } = at(node);
-      await time.run(proposer.complete([...acceptor.held.values()]).catch(noop));
+      await time.run(proposer.complete(acceptor.held.values()).catch(noop));
     },
   };
 }

@@ -7,6 +7,7 @@ import { assert } from '../../../base/assert.ts';
 import { NotCoordinator, RedisError } from '../../../base/errors.ts';
 import { runWithCallbacks } from '../../../base/maybe-promise.ts';
 import type { System } from '../../../base/runtime/interfaces.ts';
+import { TransientMap } from '../../../base/transient-map.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import { majorityOf } from '../../../cluster/membership/paxos.ts';
 import { distinctSlots } from '../../../storage/records/record-key.ts';
@@ -66,7 +67,7 @@ interface Candidate {
 
 export class Claimer {
   readonly #deps: ClaimerDeps;
-  readonly #states = new Map<Batch, OrderedState>();
+  readonly #states = new TransientMap<Batch, OrderedState>();
   /**
    * Batches that await an election, grouped by owners so that each group needs one prepare round.
    */

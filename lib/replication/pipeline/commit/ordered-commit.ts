@@ -8,6 +8,7 @@ import { assert } from '../../../base/assert.ts';
 import type { RedisError } from '../../../base/errors.ts';
 import type { Deferred, MaybePromise } from '../../../base/maybe-promise.ts';
 import { awaitAll, noop } from '../../../base/maybe-promise.ts';
+import { TransientMap } from '../../../base/transient-map.ts';
 import type { FullDisks } from '../../../cluster/leadership/full-disks.ts';
 import { majorityOf } from '../../../cluster/membership/paxos.ts';
 import { isExpired } from '../../../model/causal/visibility.ts';
@@ -47,7 +48,7 @@ export class OrderedCommit implements RequestWait {
   readonly #deps: OrderedCommitDeps;
   readonly #claims: Pick<Claimer, 'stateOf'>;
   readonly #direct: Pick<DirectCommit, 'awaitReads'>;
-  readonly #executing = new Map<Batch, OrderedBatch>();
+  readonly #executing = new TransientMap<Batch, OrderedBatch>();
   #submitted: OrderedBatch[] = [];
 
   constructor(

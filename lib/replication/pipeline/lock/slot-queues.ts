@@ -10,6 +10,7 @@
  */
 
 import { appendItem } from '../../../base/arrays.ts';
+import { TransientMap } from '../../../base/transient-map.ts';
 
 export interface SlotQueueEntry {
   /** The slots of the transaction's keys. */
@@ -40,7 +41,7 @@ const noSlot = -1;
 export class SlotQueues<T extends SlotQueueEntry> {
   readonly #serve: RunBatch<T>;
   /** For each slot claimed by a running batch, the transactions waiting for the next batch. */
-  readonly #late = new Map<number, T[]>();
+  readonly #late = new TransientMap<number, T[]>();
 
   constructor(serve: RunBatch<T>) {
     this.#serve = serve;
