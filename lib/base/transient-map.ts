@@ -40,7 +40,8 @@ export class TransientMap<K, V> {
     return true;
   }
 
-  // These return copies in insertion order, because an iterator would not follow a move.
+  // These return arrays in insertion order. An iterator would go stale when `delete` replaces the
+  // underlying `Map`.
 
   keys(): K[] {
     return [...this.#map.keys()];
