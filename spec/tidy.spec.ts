@@ -165,6 +165,12 @@ function findImportViolations({ path, text }: Source): string[] {
   });
 }
 
+/** scripts/bundle.sh explains why these slow down the server. */
+function findLazyImports({ path, text }: Source): string[] {
+  const found = /\bimport\(\s*'(\.[^']*)'/.exec(withoutComments(text));
+  return found ? [`${path} must import ${found[1]} statically`] : [];
+}
+
 function findGlobalUses({ path, text }: Source): string[] {
   if (ambientAllowed.some((location) => path === location || path.startsWith(location))) return [];
   const found = ambient.exec(withoutComments(text));
@@ -202,6 +208,10 @@ function findStaleFileReferences({ path, text }: Source): string[] {
 describe('the structure of lib', () => {
   it('never imports from a higher area, and imports packages only where they are allowed', () => {
     expect(sources.flatMap(findImportViolations)).to.deep.equal([]);
+  });
+
+  it('never loads its own modules lazily', () => {
+    expect(sources.flatMap(findLazyImports)).to.deep.equal([]);
   });
 
   it('uses global clocks, timers, randomness and process state only in I/O adapters', () => {
@@ -251,6 +261,11 @@ describe('the structure of lib', () => {
         text: "import { x } from '../../storage/engine/level/level-storage.ts';",
       },
       findImportViolations,
+    ],
+    [
+      'a lazy import of a module in lib',
+      { path: 'server/a.ts', text: "const { x } = await import('./b.ts');" },
+      findLazyImports,
     ],
     [
       'a direct call to Math.random',

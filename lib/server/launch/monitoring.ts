@@ -11,8 +11,9 @@ import type { UserRegistry } from '../../commands/session/users.ts';
 import { isDeniedByProtectedMode } from '../clients/admission.ts';
 import type { TlsOptions } from '../clients/listeners.ts';
 import type { Config } from '../config/config.ts';
-import type { WebConsole } from '../console/web-console.ts';
-import type { HttpListener } from '../monitoring/http-server.ts';
+import { WebConsole } from '../console/web-console.ts';
+import { loadPrometheusClient } from '../monitoring/exposition.ts';
+import { type HttpListener, serveOnPort, serveOnSocket } from '../monitoring/http-server.ts';
 import type { Monitored } from '../monitoring/routes.ts';
 import type { Phase, Snapshot } from '../monitoring/snapshot.ts';
 import type { Node } from '../node/node.ts';
@@ -42,10 +43,9 @@ export class Monitoring implements Monitored {
     const { log } = system;
     const port = config.number('metrics-port');
     if (port === 0 && !healthSocket) return;
-    // Loaded on demand, because node:http and prom-client add to the startup time.
-    const { serveOnPort, serveOnSocket } = await import('../monitoring/http-server.ts');
+    // Loading it for the first scrape would stall a node that serves clients.
+    await loadPrometheusClient();
     if (port > 0) {
-      const { WebConsole } = await import('../console/web-console.ts');
       this.#console = new WebConsole(this.#dependencies);
       this.#listeners.push(...(await serveOnPort(config.text('bind').split(' '), port, this, log)));
     }

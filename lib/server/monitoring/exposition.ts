@@ -1,5 +1,5 @@
 /** Renders a snapshot in the Prometheus text format. */
-import { Registry } from 'prom-client';
+import type * as PromClient from 'prom-client';
 import { type Metric, metricPrefix, type Series } from './metric.ts';
 import { currentMetrics, legacyKeyspaceMetrics, legacyMetrics } from './metric-table.ts';
 import type { Snapshot } from './snapshot.ts';
@@ -10,10 +10,16 @@ interface Sample {
   readonly labels: Readonly<Record<string, string | number>>;
 }
 
+/** The library is loaded on demand, because it adds about 40 ms to the startup time. */
+export function loadPrometheusClient(): Promise<typeof PromClient> {
+  return import('prom-client');
+}
+
 export async function renderMetrics(snapshot: Snapshot): Promise<{
   readonly type: string;
   readonly text: string;
 }> {
+  const { Registry } = await loadPrometheusClient();
   const registry = new Registry();
   const keyspaceMetrics = legacyKeyspaceMetrics(snapshot.node?.keyspace ?? []);
   for (const metric of [...currentMetrics, ...legacyMetrics, ...keyspaceMetrics]) {
