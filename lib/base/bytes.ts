@@ -23,9 +23,13 @@ export function isBytes(value: unknown): value is Buffer {
  */
 export const maxBorrowedBytes: number = 256 * 1024;
 
-/** A typed array that inherits the methods of `Buffer` but avoids the cost of its constructor. */
-class View extends Uint8Array<ArrayBufferLike> {}
-Object.setPrototypeOf(View.prototype, Buffer.prototype);
+type ViewConstructor = new (memory: ArrayBufferLike, offset: number, length: number) => Buffer;
+
+/**
+ * The class with which Node.js itself creates buffers. It skips the checks of `Buffer.from`. A subclass
+ * of our own would give buffers a second shape, for which V8 would recompile every function on bytes.
+ */
+const View = (Buffer as unknown as { [Symbol.species]: ViewConstructor })[Symbol.species];
 
 /**
  * Equivalent to `bytes.subarray(start, end)` at less than half the cost, which matters because an
@@ -40,7 +44,7 @@ export function view(bytes: Buffer, start: number, end: number): Buffer {
  * that property is more than half the cost of a view.
  */
 export function arrayBufferView(memory: ArrayBufferLike, offset: number, length: number): Buffer {
-  return new View(memory, offset, length) as Buffer;
+  return new View(memory, offset, length);
 }
 
 const pageBytes = 32 * 1024;
