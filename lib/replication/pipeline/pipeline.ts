@@ -84,7 +84,7 @@ export class WritePipeline implements Driver, RequestListener, Submitter {
     // Run the requests in order, each on the result of the previous one, and commit each. Their
     // replies follow when the commits end. If a run has found further keys, lock and load those too.
     if (stage === 'execute') {
-      for (const execution of mode.executor.execute(load.records)) this.#commit(mode, execution);
+      mode.executor.execute(load.records, (execution) => this.#commit(mode, execution));
       if (mode.extend(load) || !load.close()) return;
     }
 

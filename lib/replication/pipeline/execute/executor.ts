@@ -83,15 +83,15 @@ export class Executor {
     this.#listener = listener;
   }
 
-  /** Yields each finished transaction. It must be committed or refused before the next one runs. */
-  *execute(records: LoadedRecords): Generator<Execution, void> {
+  /** Passes each finished transaction to `commit`, which must commit or refuse it before the next runs. */
+  execute(records: LoadedRecords, commit: (execution: Execution) => void): void {
     const rules = this.#rules;
     const { batch } = records;
     const { requests } = batch;
     if (needsResolution(records)) {
       const resolution = createResolution(rules.backend.locator, this.#deps.counts, records);
       const execution = this.#run(records, resolution, undefined);
-      if (execution !== undefined) yield execution;
+      if (execution !== undefined) commit(execution);
       // The resolution may expire some of the elements, so the batch is loaded again.
       batch.deferAll();
       return;
@@ -114,7 +114,7 @@ export class Executor {
         at += edits?.length ?? 0;
         execution ??= this.#run(records, request, edits);
       }
-      if (execution !== undefined) yield execution;
+      if (execution !== undefined) commit(execution);
     }
     records.discardSpeculative();
   }
