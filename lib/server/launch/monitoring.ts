@@ -43,7 +43,7 @@ export class Monitoring implements Monitored {
     const { log } = system;
     const port = config.number('metrics-port');
     if (port === 0 && !healthSocket) return;
-    // Loading it for the first scrape would stall a node that serves clients.
+    // Load prom-client now, so that the first request for /metrics does not block clients.
     await loadPrometheusClient();
     if (port > 0) {
       this.#console = new WebConsole(this.#dependencies);

@@ -10,7 +10,7 @@ interface Sample {
   readonly labels: Readonly<Record<string, string | number>>;
 }
 
-/** The library is loaded on demand, because it adds about 40 ms to the startup time. */
+/** prom-client is loaded on demand, because it adds about 40 ms to the startup time. */
 export function loadPrometheusClient(): Promise<typeof PromClient> {
   return import('prom-client');
 }

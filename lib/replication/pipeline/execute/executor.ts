@@ -83,7 +83,7 @@ export class Executor {
     this.#listener = listener;
   }
 
-  /** Passes each finished transaction to `commit`, which must commit or refuse it before the next runs. */
+  /** Runs the batch. `commit` must commit or refuse each transaction before it returns. */
   execute(records: LoadedRecords, commit: (execution: Execution) => void): void {
     const rules = this.#rules;
     const { batch } = records;
