@@ -46,9 +46,9 @@ export class PeerHealthCore {
     return this.#status !== 'up' || this.#silentTicks > 0;
   }
 
-  /** True if the last tick saw no traffic from a peer that was up and watched, or if it is down. */
-  get isQuiet(): boolean {
-    return this.#gapTicks > 0 || this.#status === 'down';
+  /** How long the peer has been watched without any traffic, in whole ticks. 0 if it is down. */
+  get gapMs(): number {
+    return this.#gapTicks * healthTickMs;
   }
 
   /**

@@ -4,7 +4,8 @@
  * ignores liveness). Any response counts as a heartbeat, so pings only fill the gaps:
  *
  *   routine   one peer every 100 ms, in turn, so the idle cost does not grow with the ring
- *   watched   every 100 ms, if the peer is quiet and either requests depend on it or it is in doubt
+ *   urgent    every 100 ms, if the peer is quiet and either owes a response or is in doubt
+ *   in use    after 100 ms without a response, if the two nodes have just served a client together
  *   news      every peer, when this node's state changes (rule: pushed state)
  *
  * Pings and replies have the same payload (leadership/pings.ts), so both sides learn the same.
@@ -61,6 +62,8 @@ interface Peer {
   /** `PeerTraffic.foregroundCount` at the last tick. */
   foregroundCount: number;
   watchedUntilMs: number;
+  /** True if a call to the peer was pending at the last tick. */
+  wasAwaited: boolean;
   /**
    * True if this node has answered a ping from the peer since the last disconnect, so the peer sees
    * it as up.
@@ -110,6 +113,7 @@ export class PeerHealth {
         stateVersion: -1,
         foregroundCount: 0,
         watchedUntilMs: 0,
+        wasAwaited: false,
         hasPinged: false,
       };
       this.#peers[member] = peer;
@@ -258,14 +262,13 @@ export class PeerHealth {
       this.#ticks % (pingPeriodMs / healthTickMs) === 0 ? this.#nextInRound() : undefined;
     const stateVersion = this.#options.stateVersion();
     for (const peer of this.#byId.values()) {
-      const isWatched = this.#observe(peer, nowMs);
-      const isDue =
-        peer === routine || peer.stateVersion < stateVersion || (isWatched && peer.core.isQuiet);
+      const needsProbe = this.#observe(peer, nowMs);
+      const isDue = peer === routine || peer.stateVersion < stateVersion || needsProbe;
       if (isDue && nowMs - peer.pingedAtMs > pingPeriodMs - healthTickMs / 2) this.#ping(peer);
     }
   }
 
-  /** Applies the peer's traffic since the last tick, and returns true if the peer is watched. */
+  /** Applies the peer's traffic since the last tick, and returns true if it has been quiet for too long. */
   #observe(peer: Peer, nowMs: number): boolean {
     const { core, id } = peer;
     const traffic = this.#transport.traffic(id);
@@ -273,18 +276,19 @@ export class PeerHealth {
       peer.foregroundCount = traffic.foregroundCount;
       peer.watchedUntilMs = Math.max(peer.watchedUntilMs, nowMs + watchAfterUseMs);
     }
-    const isWatched = traffic.hasPendingCalls || this.#isWatched(peer, nowMs);
+    const isUrgent = peer.wasAwaited || core.isInDoubt || this.#options.expectsPings(peer.member);
+    const isWatched = isUrgent || traffic.hasPendingCalls || nowMs < peer.watchedUntilMs;
+    peer.wasAwaited = traffic.hasPendingCalls;
     const isBusy = this.#transport.busy.isBusy(id, nowMs);
     const { isSilent: wasSilent, status } = core;
     core.tick(traffic.receiveCount, peer.isPingPending, isBusy, isWatched);
     this.#notify(peer, status);
     if (!wasSilent && core.isSilent)
       for (const listener of this.#silentListeners) listener(peer.member);
-    return isWatched;
-  }
-
-  #isWatched({ core, member, watchedUntilMs }: Peer, nowMs: number): boolean {
-    return nowMs < watchedUntilMs || core.isInDoubt || this.#options.expectsPings(member);
+    if (core.status === 'down') return true;
+    if (core.gapMs === 0) return false;
+    // A distant peer is pinged earlier, or it would seem silent before its reply could arrive.
+    return isUrgent || core.gapMs + this.latencyMs(peer.member) >= pingPeriodMs;
   }
 
   /** The first round starts at a random peer, so that the nodes do not all ping the same one. */

@@ -389,6 +389,15 @@ describe('PeerHealth with 30 peers', () => {
     expect(timesPinged(member)).to.equal(1);
   });
 
+  it('does not ping a peer in the short pauses between requests', async () => {
+    const member = await justPinged();
+    for (let left = 20; left > 0; left -= 1) {
+      read(0, member);
+      await time.advance(70);
+    }
+    expect(timesPinged(member)).to.equal(1);
+  });
+
   it('does not take an idle peer for a silent one', async () => {
     const silent: number[] = [];
     health.onSilent((member) => silent.push(member));
