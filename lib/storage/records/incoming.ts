@@ -38,12 +38,18 @@ function copyRecord({ vv, siblings }: Record): Record {
   };
 }
 
-/** Returns the merged record, or undefined if `incoming` adds nothing. */
+/**
+ * Returns the merged record, or undefined if `incoming` adds nothing. The result is `incoming` itself
+ * if that simply replaces the local record.
+ */
 export function mergeIncoming(
   local: { readonly vv: VersionVector; readonly record: Record },
   incoming: Record,
 ): Record | undefined {
   if (supersedes(incoming, local.vv)) return incoming;
+  // A removal has no dot of its own, so its version vector can equal the local one.
+  const isRemoval = incoming.siblings.length === 0 && local.record.siblings.length > 0;
+  if (isRemoval && compareVersions(local.vv, incoming.vv) === 'equal') return incoming;
   const merged = mergeRecords(local.record, incoming);
   return merged === local.record ? undefined : merged;
 }

@@ -1,14 +1,20 @@
-/** Stages writes that replace a whole cached record, working on its bytes without decoding them. */
+/** Stages writes that replace a whole cached record, reusing encoded bytes where it can. */
 
-import { expiryTimeMs } from '../../base/runtime/expiry-time.ts';
+import { CodecError } from '../../base/byte-reader.ts';
+import { expiryTimeMs, toWallMs } from '../../base/runtime/expiry-time.ts';
+import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import { overwriteTimestamp, peekExpiry, peekMaxTimestamp } from '../../model/causal/overwrite.ts';
-import { plainSibling, putCoveringAll } from '../../model/causal/record.ts';
+import { plainSibling, putCoveringAll, type Record } from '../../model/causal/record.ts';
+import { decodeRecord } from '../../model/causal/record-codec.ts';
+import { withoutFlushed } from '../../model/causal/visibility.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import { statusAfterOverwrite } from '../records/cleanup-index.ts';
+import { LazyRecord } from '../records/current-record.ts';
+import { mergeIncoming } from '../records/incoming.ts';
 import { storedCollectionKind } from '../records/meta-row.ts';
 import type { RecordKey } from '../records/record-key.ts';
 import type { RecordStatus } from '../records/record-state.ts';
-import { liveRecordStatus } from '../records/record-state.ts';
+import { computeRecordStatus, liveRecordStatus } from '../records/record-state.ts';
 import {
   encodeOverwriteRow,
   encodeRecordRow,
@@ -107,9 +113,9 @@ export class Overwrites {
   }
 
   /**
-   * Fast path for replication: a single-value record that supersedes the local one is stored
-   * without decoding. `record` is encoded and may be borrowed. Returns undefined for any other
-   * record, or if the local row is not in memory; use `merge` then.
+   * Fast path for replication: a record that supersedes the local one is stored as it was received.
+   * `record` is encoded and may be borrowed. Returns undefined for any other record, or if the local
+   * row is not in memory; use `merge` then.
    */
   successor(recordKey: RecordKey, record: Buffer): StagedRow | undefined {
     const found = this.#deps.prunedActors.has(recordKey)
@@ -117,19 +123,12 @@ export class Overwrites {
       : this.#rows.peekForUpdate(recordKey);
     if (found === undefined) return undefined;
     const existing = nonEmpty(found);
-    const timestamp = overwriteTimestamp(
-      record,
-      existing,
-      existing === undefined ? 0 : recordStart(existing),
-    );
-    if (timestamp <= this.#deps.flushed().of(recordKey.db)) return undefined;
-    const expireAtMs = peekExpiry(record);
-    if (this.#hasExpired(expireAtMs)) return undefined;
-    if (!this.#deps.peerTimestamps.observeNewest(peekMaxTimestamp(record))) return undefined;
-    const status = statusAfterOverwrite(
-      existing && readRecordStatus(existing),
-      liveRecordStatus(expireAtMs),
-    );
+    const flushTimestamp = this.#deps.flushed().of(recordKey.db);
+    const next =
+      this.#acceptValue(record, existing, flushTimestamp) ??
+      this.#acceptRecord(record, existing, flushTimestamp);
+    if (next === undefined) return undefined;
+    const status = statusAfterOverwrite(existing && readRecordStatus(existing), next);
     const row = rowFromEncodedRecord(
       recordKey.storageKey,
       record,
@@ -140,7 +139,48 @@ export class Overwrites {
     return { recordKey, previous: existing, row, status };
   }
 
+  /** Returns the status of a single live value that supersedes `existing`, without decoding either. */
+  #acceptValue(
+    record: Buffer,
+    existing: Buffer | undefined,
+    flushTimestamp: Timestamp,
+  ): RecordStatus | undefined {
+    const start = existing === undefined ? 0 : recordStart(existing);
+    if (overwriteTimestamp(record, existing, start) <= flushTimestamp) return undefined;
+    const expireAtMs = peekExpiry(record);
+    if (this.#hasExpired(expireAtMs)) return undefined;
+    if (!this.#deps.peerTimestamps.observeNewest(peekMaxTimestamp(record))) return undefined;
+    return liveRecordStatus(expireAtMs);
+  }
+
+  /** Like `acceptValue` for any other record, such as a tombstone or a collection's metadata. */
+  #acceptRecord(
+    bytes: Buffer,
+    existing: Buffer | undefined,
+    flushTimestamp: Timestamp,
+  ): RecordStatus | undefined {
+    const { peerTimestamps, system } = this.#deps;
+    const record = decodeIfValid(bytes);
+    if (record === undefined || withoutFlushed(record, flushTimestamp) !== record) return undefined;
+    if (mergeIncoming(new LazyRecord(existing, flushTimestamp), record) !== record)
+      return undefined;
+    for (const { timestamp } of record.vv)
+      if (!peerTimestamps.observeNewest(timestamp)) return undefined;
+    const nowMs = expiryTimeMs(system.clock);
+    return computeRecordStatus(record, nowMs, toWallMs(system.clock, nowMs));
+  }
+
   #hasExpired(expireAtMs: number): boolean {
     return expireAtMs !== 0 && expireAtMs <= expiryTimeMs(this.#deps.system.clock);
+  }
+}
+
+/** An invalid record is left to `merge`, which refuses its transaction. */
+function decodeIfValid(bytes: Buffer): Record | undefined {
+  try {
+    return decodeRecord(bytes);
+  } catch (error) {
+    if (error instanceof CodecError) return undefined;
+    throw error;
   }
 }

@@ -5,9 +5,13 @@ import { timestampFromMs } from '../../../lib/model/causal/hybrid-clock.ts';
 import {
   emptyRecord,
   mergeRecords,
+  plainSibling,
+  putCoveringAll,
   putSibling,
   type Record,
   removeSiblings,
+  type SiblingKind,
+  siblingKind,
 } from '../../../lib/model/causal/record.ts';
 import { recordBytes, writeRecord } from '../../../lib/model/causal/record-codec.ts';
 import { rowBodyStart } from '../../../lib/storage/engine/row.ts';
@@ -96,6 +100,35 @@ describe('merging a record from a peer', () => {
       ),
       { numRuns: 60 },
     );
+  });
+
+  it('stores metadata, tombstones and removals without a merge, unless they are outdated', async () => {
+    const harness = await ReplicaHarness.started(1);
+    const stage = (record: Record) =>
+      harness.replica.staging.stageSuccessors([{ recordKey, bytes: stored(record) }]);
+    const write = (before: Record, timestamp: number, kind: SiblingKind, bytes: Buffer) =>
+      putCoveringAll(before, { ...plainSibling({ actor: 1, timestamp }, bytes), kind });
+    const value = write(emptyRecord, 1, siblingKind.value, Buffer.from('v'));
+    const removal = removeSiblings(value, value.vv);
+    const metadata = write(removal, 2, siblingKind.collection, Buffer.of(1));
+    const tombstone = write(metadata, 3, siblingKind.tombstone, Buffer.alloc(0));
+    await harness.run(harness.replica.merge(recordKey, value));
+    const applied = [value];
+    for (const [record, state] of [
+      [removal, 'deleted'],
+      [metadata, 'live'],
+      [tombstone, 'deleted'],
+    ] as const) {
+      const rows = stage(record) ?? [];
+      expect(rows.map(({ status }) => status?.state)).to.deep.equal([state]);
+      await harness.write(rows);
+      expect(await harness.run(harness.replica.readRecord(recordKey))).to.deep.equal(record);
+      applied.push(record);
+      for (const outdated of applied) expect(stage(outdated)).to.equal(undefined);
+    }
+    await harness.run(harness.replica.flush([recordKey.db], 10));
+    expect(stage(write(tombstone, 4, siblingKind.collection, Buffer.of(1)))).to.equal(undefined);
+    await harness.end();
   });
 
   it('converges to the same record regardless of delivery order and duplicates', async () => {
