@@ -125,7 +125,12 @@ describe('ordered commit', () => {
       void clients[2].send('EVAL', read, 1, 'k');
       await ring.time.advance(100);
       expect(await total('incomplete_loads')).to.be.above(0);
-      for (const node of ring.present) expect(await ring.run(node, 'GET', 'k')).to.equal('1');
+      // Two owners might both lack the first write, and would not show what the third has stored.
+      for (const node of ring.present) {
+        const reader = ring.connect(node);
+        await ring.time.run(reader.send('DYN.QUORUM', 'R', 3));
+        expect(await ring.time.run(reader.send('GET', 'k'))).to.equal('1');
+      }
     });
   }
 
