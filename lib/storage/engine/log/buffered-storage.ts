@@ -46,12 +46,12 @@ const chunkShare = 1 / 64;
 const fileShare = 1 / 8;
 /**
  * The whole buffer is flushed after `idleMs` without writes, which makes room for the next burst. It is
- * also flushed if less than `slowShare` of it was written in that time, but only once `backlogShare`
- * of it is in use, so that a slow writer's changes coalesce.
+ * also flushed if less than `slowShare` of it was written in that time, but only once it holds a full
+ * engine batch, so that a slow writer's changes coalesce. A larger backlog would cause a burst of work,
+ * because an inline collection is rewritten by each batch that changes it.
  */
 const idleMs = 1000;
 const slowShare = 1 / 64;
-const backlogShare = 1 / 4;
 /** Opening the engine takes about 30 ms per MB of MANIFEST. */
 const defaultMaxManifestBytes = 1024 * 1024;
 const defaultCheckIntervalMs = 60_000;
@@ -318,7 +318,7 @@ export class BufferedStorage implements Storage {
       if (this.#state === undefined) return;
       const { buffer, flusher } = this.#state;
       const isSlow = buffer.end - end < this.#bufferBytes * slowShare;
-      const hasBacklog = buffer.usedBytes > this.#bufferBytes * backlogShare;
+      const hasBacklog = buffer.usedBytes > this.#bufferBytes * chunkShare;
       if (buffer.end === end || (isSlow && hasBacklog)) flusher.flushDownTo(0);
       else this.#idleTimer = this.#flushIfIdle(buffer.end);
     });
