@@ -34,7 +34,7 @@ export class ElementDigests {
     this.#secret = secret;
   }
 
-  /** Call once a batch has changed the key's elements. Omit `listing` if they are not known. */
+  /** Call once a batch has added or deleted elements. Omit `listing` if they are not known. */
   set(parent: Buffer, listing?: Listing): void {
     const key = this.#hashOf(parent);
     this.#store(key, listing && this.#digestOf(key, listing));
@@ -42,7 +42,7 @@ export class ElementDigests {
 
   /**
    * Call when a scan of all elements begins. Returns the function that takes its result, which counts
-   * only if no batch has changed the key meanwhile.
+   * only if `set` was not called for the key meanwhile.
    */
   begin(parent: Buffer): (listing: Listing) => void {
     const key = this.#hashOf(parent);

@@ -20,7 +20,7 @@ import {
   writeLatin1,
 } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
-import type { StorageEntry } from '../storage.ts';
+import type { RowChange, StorageEntry } from '../storage.ts';
 
 /** Element rows by the suffix of their keys, as a string from `mapKey`. */
 export type InlineElements = Map<string, Buffer>;
@@ -30,6 +30,8 @@ export const damagedSuffix = '\x01\xffdamaged';
 export const inlineSuffix = '\0';
 /** A shorter row has no room for an element, so a damaged marker is still a marker. */
 const minInlineRowBytes = 4;
+/** `replaceInline` compares each change with each element, so decoding is faster for more changes. */
+const maxReplacements = 16;
 
 export function childKey(parent: Buffer, suffix: string): Buffer {
   const key = allocPooled(parent.length + suffix.length);
@@ -108,19 +110,52 @@ export function decodeInlineRow(row: Buffer): InlineElements {
  * be in a part of the row that cannot be parsed.
  */
 export function findInline(row: Buffer, parent: Buffer, key: Buffer): Buffer | undefined {
-  const length = key.length - parent.length;
   let found: Buffer | undefined;
   const damagedAt = forEachElement(row, (suffixAt, suffixEnd, rowAt, rowEnd) => {
-    if (suffixEnd - suffixAt !== length) return;
-    // Names often share a prefix, so compare from the end.
-    for (let at = length - 1; at >= 0; at -= 1)
-      if (row[suffixAt + at] !== key[parent.length + at]) return;
-    found = view(row, rowAt, rowEnd);
+    if (hasSuffix(key, parent, row, suffixAt, suffixEnd)) found = view(row, rowAt, rowEnd);
   });
   if (damagedAt === undefined) return found;
   if (readLatin1(key, parent.length, key.length) === damagedSuffix) return row.subarray(damagedAt);
   if (found === undefined) throw new StoreError('corrupt', `key ${key.toString('hex', 0, 64)}`);
   return found;
+}
+
+/**
+ * Returns a copy of `row` in which the changes replace existing elements, without decoding the others.
+ * Returns undefined if there are many changes, one adds or deletes an element, or the row is damaged.
+ */
+export function replaceInline(
+  row: Buffer,
+  parent: Buffer,
+  changes: readonly RowChange[],
+): Buffer | undefined {
+  if (changes.length > maxReplacements || changes.some((change) => change.row === undefined))
+    return undefined;
+  const writer = new ByteWriter(row.length);
+  const unmatched = new Set(changes);
+  let copiedTo = 0;
+  const damagedAt = forEachElement(row, (suffixAt, suffixEnd, _rowAt, rowEnd) => {
+    let latest: Buffer | undefined;
+    for (const change of changes) {
+      if (!hasSuffix(change.key, parent, row, suffixAt, suffixEnd)) continue;
+      latest = change.row;
+      unmatched.delete(change);
+    }
+    if (latest === undefined) return;
+    writer.bytes(view(row, copiedTo, suffixEnd)).lengthPrefixed(latest);
+    copiedTo = rowEnd;
+  });
+  if (damagedAt !== undefined || unmatched.size > 0) return undefined;
+  return writer.bytes(view(row, copiedTo, row.length)).finish();
+}
+
+/** True if `key` consists of `parent` and the bytes of `row` from `start` to `end`. */
+function hasSuffix(key: Buffer, parent: Buffer, row: Buffer, start: number, end: number): boolean {
+  if (end - start !== key.length - parent.length) return false;
+  // Names often share a prefix, so compare from the end.
+  for (let at = end - start - 1; at >= 0; at -= 1)
+    if (row[start + at] !== key[parent.length + at]) return false;
+  return true;
 }
 
 /** Returns the elements of an inline row or spill marker in key order. */

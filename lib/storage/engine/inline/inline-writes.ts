@@ -17,6 +17,7 @@ import {
   inlineKey,
   isInlineKey,
   isSpillMarker,
+  replaceInline,
 } from './inline-row.ts';
 import type { RowCache } from './row-cache.ts';
 
@@ -38,8 +39,8 @@ interface KeyChanges {
   readonly elements: RowChange[];
   /** True if the batch deletes the metadata record. */
   isPurged: boolean;
-  /** The key's elements after the batch, if they are known. */
-  after: Listing | undefined;
+  /** The names of the key's elements after the batch, if they are known. */
+  after: Listing | 'unchanged' | undefined;
   /** The inline row that replaces an earlier one. */
   rewritten: Buffer | undefined;
 }
@@ -70,7 +71,8 @@ export async function writeTranslated(
     throw error;
   }
   for (const { parent, isPurged, after, rewritten } of keys) {
-    deps.digests.set(parent, isPurged ? undefined : after);
+    if (isPurged) deps.digests.set(parent, undefined);
+    else if (after !== 'unchanged') deps.digests.set(parent, after);
     if (rewritten !== undefined) deps.rewritten.set(inlineKey(parent), rewritten);
   }
 }
@@ -129,6 +131,13 @@ function translate(
     if (row === unreadable || (row === undefined && !isConverted)) return undefined;
     if (isSeparate) return removeMarkerIfUnused(deps.rows, key, stored);
     if (changes.length === 0) return undefined;
+    const replaced = row && isConverted ? replaceInline(row, parent, changes) : undefined;
+    if (replaced !== undefined && replaced.length <= deps.maxInlineBytes) {
+      stored.push({ key: inlineKey(parent), row: replaced });
+      key.rewritten = replaced;
+      key.after = 'unchanged';
+      return undefined;
+    }
     const elements: InlineElements = row === undefined ? new Map() : decodeInlineRow(row);
     for (const change of changes) {
       const suffix = readLatin1(change.key, parent.length, change.key.length);
