@@ -1,4 +1,7 @@
-/** Large transactions and slow scripts delay other clients of a ring, but cause no errors. */
+/**
+ * Large transactions and slow scripts delay other clients of a ring, but cause no errors. That holds
+ * for work of up to 30 seconds, so `npm run test:slow` runs no other file beside this one.
+ */
 
 import { expect } from 'chai';
 import type { Redis } from 'ioredis';
