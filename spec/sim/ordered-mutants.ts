@@ -294,6 +294,30 @@ export const orderedMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'busy-forgotten-after-gap',
+    why: 'work that briefly overruns its announcement counts as a pause from its start',
+    spec: 'spec/cluster/transport/busy-periods.spec.ts',
+    edits: [
+      {
+        file: 'lib/cluster/transport/busy-periods.ts',
+        find: 'Math.max(gap.fromMs, fromMs)',
+        replace: 'fromMs',
+      },
+    ],
+  },
+  {
+    name: 'busy-only-after-arrival',
+    why: 'the receiver of a large message seems silent until all of it has arrived',
+    spec: 'spec/cluster/transport/peer-transport.spec.ts',
+    edits: [
+      {
+        file: 'lib/cluster/transport/peer-link.ts',
+        find: 'reader.expectedBytes',
+        replace: '0',
+      },
+    ],
+  },
+  {
     name: 'busy-taken-for-stall',
     why: 'a node steps down after its own announced work',
     only: 'long-work',

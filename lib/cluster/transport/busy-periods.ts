@@ -13,6 +13,8 @@ export const minBusyMs = 250;
 export const maxBusyMs = 30_000;
 /** Time for the requests that queued up during the work. */
 const backlogMs = 2000;
+/** One long tick can contain several announcements, each made just after the previous one ended. */
+const maxOwnGaps = 8;
 /** Interval at which a postponed timeout is checked again. */
 export const postponedPollMs = 100;
 
@@ -24,7 +26,8 @@ export function estimateWorkMs(items: number, bytes = 0): number {
 
 /** All times are on this node's monotonic clock. */
 export class BusyPeriods {
-  #ownSinceMs = Number.NEGATIVE_INFINITY;
+  /** The latest intervals between this node's announcements, oldest first. */
+  readonly #ownGaps: { fromMs: number; readonly toMs: number }[] = [];
   #ownUntilMs = Number.NEGATIVE_INFINITY;
   #anyUntilMs = Number.NEGATIVE_INFINITY;
   readonly #peerUntilMs = new Map<string, number>();
@@ -32,7 +35,7 @@ export class BusyPeriods {
   /** Returns false if an earlier announcement already covers most of this one. */
   addOwn(nowMs: number, busyMs: number): boolean {
     if (nowMs + 0.9 * busyMs <= this.#ownUntilMs) return false;
-    if (nowMs > this.#ownUntilMs) this.#ownSinceMs = nowMs;
+    if (nowMs > this.#ownUntilMs) this.#addOwnGap(nowMs);
     this.#ownUntilMs = nowMs + busyMs;
     this.#anyUntilMs = Math.max(this.#anyUntilMs, this.#ownUntilMs);
     return true;
@@ -56,7 +59,10 @@ export class BusyPeriods {
   /** Returns the longest part of the interval for which this node had announced no work. */
   unannouncedMs(fromMs: number, toMs: number): number {
     if (fromMs >= this.#ownUntilMs) return toMs - fromMs;
-    return Math.max(0, this.#ownSinceMs - fromMs, toMs - this.#ownUntilMs);
+    let longestMs = Math.max(0, toMs - this.#ownUntilMs);
+    for (const gap of this.#ownGaps)
+      longestMs = Math.max(longestMs, gap.toMs - Math.max(gap.fromMs, fromMs));
+    return longestMs;
   }
 
   /** Returns the part of a gap in the peer's traffic that neither side had announced. */
@@ -67,6 +73,14 @@ export class BusyPeriods {
   /** Returns the time up to which deadlines have passed. It lags behind while any member is busy. */
   cutoffMs(nowMs: number): number {
     return nowMs < this.#anyUntilMs + backlogMs ? nowMs - maxBusyMs : nowMs;
+  }
+
+  #addOwnGap(toMs: number): void {
+    this.#ownGaps.push({ fromMs: this.#ownUntilMs, toMs });
+    if (this.#ownGaps.length > maxOwnGaps) this.#ownGaps.shift();
+    // Forgotten announcements excuse nothing.
+    const [oldest] = this.#ownGaps;
+    if (oldest !== undefined) oldest.fromMs = Number.NEGATIVE_INFINITY;
   }
 
   #untilMsOf(peer: string): number {

@@ -105,6 +105,11 @@ export class FrameReader {
     return this.#error;
   }
 
+  /** The size of the message that has partly arrived, or 0 if there is none or it is not known yet. */
+  get expectedBytes(): number {
+    return this.#partialBytes < messageHeaderBytes ? 0 : lengthBytes + readU32(this.#partial, 0);
+  }
+
   /** Supplies the next chunk. The previous chunk must have been fully consumed. */
   push(chunk: Buffer): void {
     assert(this.#offset === this.#chunk.length, 'the previous chunk must be consumed first');

@@ -69,7 +69,7 @@ export interface LinkContext {
   security: PeerSecurity;
   readonly sent: SentCounts;
   readonly busy: BusyPeriods;
-  /** Called before a received message of this size is handled. */
+  /** Called while a message of this size arrives, because pings wait behind it, and before it is handled. */
   expectMessage(bytes: number): void;
   readonly onOutdated: OutdatedPeerListener;
   /** Schedules the link's `flush` for the end of this tick. */
@@ -302,6 +302,7 @@ export class PeerLink implements SocketEvents {
       if (this.#state !== 'ready') return;
     }
     if (reader.error !== undefined) this.abort(reader.error);
+    else this.#context.expectMessage(reader.expectedBytes);
   }
 
   /**

@@ -24,6 +24,24 @@ describe('BusyPeriods', () => {
     expect(busy.unannouncedMs(4000, 4700)).to.equal(700);
   });
 
+  it('counts only the gap if work overruns one announcement and then makes another', () => {
+    const busy = new BusyPeriods();
+    busy.addOwn(1000, 2000);
+    busy.addOwn(3100, 2000);
+    expect(busy.unannouncedMs(990, 3200)).to.equal(100);
+    busy.addOwn(6000, 2000);
+    expect(busy.unannouncedMs(990, 6100)).to.equal(900);
+    expect(busy.unannouncedMs(5800, 6100)).to.equal(200);
+  });
+
+  it('never understates a stall that precedes many announcements', () => {
+    const busy = new BusyPeriods();
+    for (let nowMs = 5000; nowMs < 50_000; nowMs += 1000) {
+      busy.addOwn(nowMs, 990);
+      expect(busy.unannouncedMs(0, nowMs)).to.be.at.least(5000);
+    }
+  });
+
   it('postpones deadlines by a bounded time, until the backlog has had time to clear', () => {
     const busy = new BusyPeriods();
     expect(busy.cutoffMs(50_000)).to.equal(50_000);

@@ -268,7 +268,8 @@ describe('peer links under faults', () => {
     expect(await harness.run(a.request(b, 'well again'))).to.equal('well again');
   });
 
-  it('keeps a link open while a large request takes longer than the silence timeout', async () => {
+  /** Starts a request of 8 MB that takes more than ten seconds to arrive. */
+  async function startSlowRequest() {
     const slow = { isOn: false, freeAtMs: 0 };
     harness = createSimTransportHarness(1, {
       delayMs: (): number => {
@@ -278,18 +279,37 @@ describe('peer links under faults', () => {
       },
     });
     const [a, b] = await pair();
-    let lost = 0;
-    a.transport.onDisconnected(() => {
-      lost += 1;
-    });
     slow.isOn = true;
     const call = a.transport.call(b.peerId, 1, Buffer.alloc(8 * mega, 3), 10 * minuteMs);
     await harness.time.advance(1);
     slow.isOn = false;
+    return { a, b, call };
+  }
+
+  it('keeps a link open while a large request takes longer than the silence timeout', async () => {
+    const { a, call } = await startSlowRequest();
+    let lost = 0;
+    a.transport.onDisconnected(() => {
+      lost += 1;
+    });
     const startedAtMs = harness.time.nowMs;
     expect((await harness.run(call)).length).to.equal(8 * mega);
     expect(harness.time.nowMs - startedAtMs).to.be.above(10_000);
     expect(lost).to.equal(0);
+  });
+
+  it('excuses the receiver of a large request only while its bytes keep arriving', async () => {
+    const { a, b, call } = await startSlowRequest();
+    const isExcused = () => a.transport.busy.isBusy(b.peerId, a.machine.system.clock.monotonicMs());
+    for (let step = 0; step < 10; step += 1) {
+      await harness.time.advance(300);
+      expect(isExcused(), `step ${step}`).to.equal(true);
+    }
+    harness.network.pause(hostOf(1));
+    await harness.time.advance(1000);
+    expect(isExcused()).to.equal(false);
+    harness.network.resume(hostOf(1));
+    expect((await harness.run(call)).length).to.equal(8 * mega);
   });
 
   it('fails in-flight calls immediately when a peer crashes, and reconnects on restart', async () => {
