@@ -282,6 +282,18 @@ export const orderedMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'rerun-extends-deadline',
+    why: 'a transaction that keeps executing again never times out',
+    spec: 'spec/sim/repeated-executions.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/requests/write-request.ts',
+        find: 'this.#hadTimeToCommit = true;',
+        replace: '',
+      },
+    ],
+  },
+  {
     name: 'busy-deadlines-kept',
     why: 'requests time out behind announced work',
     only: 'long-work',

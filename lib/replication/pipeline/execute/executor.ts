@@ -248,7 +248,7 @@ export class Executor {
       if (isStale && needsOrder) throw new NotCoordinator();
       execution.setWrites(txn, rules.stageRows(records, execution, txn));
       if (isStale && execution.rows.length > 0) throw new NotCoordinator();
-      if (request.isExtensible) request.extendDeadline(execution.rows.length * recordMs);
+      request.allowTimeToCommit(execution.rows.length * recordMs);
       return execution;
     } catch (error) {
       this.refuse(execution, error);

@@ -140,6 +140,7 @@ export abstract class WriteRequest<T = unknown> implements TimeoutListener {
   deadlineMs = 0;
   #listener: RequestListener | undefined;
   #deps: DeadlineDeps | undefined;
+  #hadTimeToCommit = false;
   #timer: Timer | undefined;
 
   constructor(origin: RequestOrigin, access: Access, recordKeys: readonly RecordKey[]) {
@@ -304,6 +305,16 @@ export abstract class WriteRequest<T = unknown> implements TimeoutListener {
     const { settings, system } = this.#deps;
     const deadlineMs = system.clock.monotonicMs() + settings().timeoutMs + extraMs;
     this.deadlineMs = Math.max(this.deadlineMs, deadlineMs);
+  }
+
+  /**
+   * Call after each execution. A request executes again if its commit is postponed or its proposal
+   * loses, which must not extend the deadline indefinitely.
+   */
+  allowTimeToCommit(extraMs: number): void {
+    if (!this.isExtensible || (this.#hadTimeToCommit && !this.isWithin(queueTimeouts))) return;
+    this.#hadTimeToCommit = true;
+    this.extendDeadline(extraMs);
   }
 
   onQueueAdvanced(): void {
