@@ -13,7 +13,7 @@ export const minBusyMs = 250;
 export const maxBusyMs = 30_000;
 /** Time for the requests that queued up during the work. */
 const backlogMs = 2000;
-/** One long tick can contain several announcements, each made just after the previous one ended. */
+/** Several gaps are kept, because one synchronous task can outlast several announcements. */
 const maxOwnGaps = 8;
 /** Interval at which a postponed timeout is checked again. */
 export const postponedPollMs = 100;
@@ -26,7 +26,7 @@ export function estimateWorkMs(items: number, bytes = 0): number {
 
 /** All times are on this node's monotonic clock. */
 export class BusyPeriods {
-  /** The latest intervals between this node's announcements, oldest first. */
+  /** Recent intervals that none of this node's announcements covered, oldest first. */
   readonly #ownGaps: { fromMs: number; readonly toMs: number }[] = [];
   #ownUntilMs = Number.NEGATIVE_INFINITY;
   #anyUntilMs = Number.NEGATIVE_INFINITY;
@@ -78,7 +78,7 @@ export class BusyPeriods {
   #addOwnGap(toMs: number): void {
     this.#ownGaps.push({ fromMs: this.#ownUntilMs, toMs });
     if (this.#ownGaps.length > maxOwnGaps) this.#ownGaps.shift();
-    // Forgotten announcements excuse nothing.
+    // All time before the oldest remembered gap counts as unannounced.
     const [oldest] = this.#ownGaps;
     if (oldest !== undefined) oldest.fromMs = Number.NEGATIVE_INFINITY;
   }

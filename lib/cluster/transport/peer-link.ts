@@ -69,7 +69,10 @@ export interface LinkContext {
   security: PeerSecurity;
   readonly sent: SentCounts;
   readonly busy: BusyPeriods;
-  /** Called while a message of this size arrives, because pings wait behind it, and before it is handled. */
+  /**
+   * Called as a message of this size arrives, and again before it is handled. A large message delays
+   * the pings that follow it, so the receiver must announce that it is busy.
+   */
   expectMessage(bytes: number): void;
   readonly onOutdated: OutdatedPeerListener;
   /** Schedules the link's `flush` for the end of this tick. */
