@@ -40,12 +40,15 @@ setFlagsFromString('--heap-growing-percent=60');
 setFlagsFromString('--no-compilation-cache');
 
 /**
- * In a ring, a request passes through so many small functions that V8 stops inlining them. Doubling its
- * budget saves 10 to 15% on the main thread. A single node gains little, and would only spend longer
- * compiling.
+ * In a ring, a request passes through many small functions. A single node runs far fewer, and keeps
+ * V8's defaults.
  */
-function raiseInliningBudget(): void {
+function tuneCompilerForRing(): void {
+  // V8 would stop inlining them. Doubling its budget saves 10 to 15% on the main thread.
   setFlagsFromString('--max-inlined-bytecode-size-cumulative=2000');
+  // Each is called too rarely to leave the interpreter soon. Starting with baseline code saves about
+  // 7% of the CPU time of a new process that serves a job queue.
+  setFlagsFromString('--always-sparkplug');
 }
 
 /** Time limit for a clean shutdown. Docker kills the process after ten seconds. */
@@ -110,7 +113,7 @@ async function serve(
     spawnDaemon(args, printError);
     return;
   }
-  if (config.text('seeds') !== '') raiseInliningBudget();
+  if (config.text('seeds') !== '') tuneCompilerForRing();
   const log = openLog(config, '/dev/stdout');
   if (config.text('logfile') !== '') fileLog = log;
   writePidFile(config, log);
