@@ -120,7 +120,7 @@ export const contextCommand: Command = {
     {
       name: 'track',
       arity: 3,
-      flags: ['noscript', 'fast'],
+      flags: ['noscript', 'stale', 'fast'],
       group: 'dynamo',
       since: '0.1.0',
       summary: 'Track contexts on this connection and apply them to its writes automatically',

@@ -170,6 +170,15 @@ describe('DYN.RING', () => {
 });
 
 describe('a node that is not allowed to serve clients', () => {
+  it('accepts the settings of a connection, which apply once it serves again', async () => {
+    const harness = new CommandHarness();
+    harness.node.refusal = { scope: 'everything', text: 'CLUSTERDOWN rebuilding' };
+    await harness.run('dyn.quorum', 'w', 1);
+    await harness.run('dyn.policy', 'quorum-strict', 'yes');
+    expect(await harness.run('dyn.context', 'track', 'on')).to.equal('+OK');
+    expect(harness.session).to.include({ w: 1, strict: true });
+  });
+
   it('rejects all but diagnostic commands, or only writes, depending on the restriction', async () => {
     const harness = new CommandHarness();
     const text =
