@@ -151,7 +151,7 @@ export const orderedMutants: readonly Mutant[] = [
   {
     name: 'ordered-timestamps-go-back',
     why: 'ordered writes take their timestamps from the wall clock alone',
-    only: 'usual',
+    spec: 'spec/sim/ordered-races.spec.ts',
     edits: [
       {
         file: 'lib/replication/pipeline/claim/claimer.ts',
@@ -259,8 +259,7 @@ export const orderedMutants: readonly Mutant[] = [
   {
     name: 'ordered-one-layout',
     why: 'during a layout change, only the old owners vote',
-    runs: 5000,
-    only: 'fencing',
+    spec: 'spec/sim/ordered-layouts.spec.ts',
     edits: [
       {
         file: 'lib/replication/ordered/voters.ts',

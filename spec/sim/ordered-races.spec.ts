@@ -42,6 +42,16 @@ describe('races in ordered commit', () => {
     expect(await ring.run(third, 'GET', 'k')).to.equal('2');
   });
 
+  it('keeps a write that follows a flush although the clock has stepped back', async () => {
+    expect(await ring.run(coordinator, 'SET', 'k', 'old')).to.equal('+OK');
+    expect(await ring.run(coordinator, 'FLUSHDB')).to.equal('+OK');
+    ring.at(coordinator).offsetMs -= 300;
+    for (let count = 1; count <= 3; count += 1) {
+      expect(await ring.run(coordinator, 'INCR', 'k')).to.equal(count);
+      expect(await ring.run(third, 'GET', 'k')).to.equal(`${count}`);
+    }
+  });
+
   it('shows all keys of a transaction once a read has seen one of them', async () => {
     expect(await ring.run(coordinator, 'MSET', '{k}a', 'old', '{k}b', 'old')).to.equal('+OK');
     await ring.time.advance(100);
