@@ -10,6 +10,7 @@ import { root } from '../support/root.ts';
 import { applyMutant } from './apply-mutant.ts';
 import { Campaign, firstLineOf } from './campaign.ts';
 import { simulateSeed } from './kinds.ts';
+import { knownSeeds, rememberSeed } from './mutant-seeds.ts';
 import type { Mutant } from './mutant-types.ts';
 import { mutantRuns } from './mutants.ts';
 import type { SimOutcome } from './simulate.ts';
@@ -29,7 +30,10 @@ export async function checkMutants(
 ): Promise<number> {
   const workersEach = Math.max(1, Math.floor(workers / selected.length));
   let missed = 0;
-  await forEachConcurrently(selected, workers, async (mutant) => {
+  // Searches take longest, so they start first.
+  const isQuick = ({ name, spec }: Mutant): boolean => spec !== undefined || knownSeeds.has(name);
+  const ordered = [...selected.filter((one) => !isQuick(one)), ...selected.filter(isQuick)];
+  await forEachConcurrently(ordered, workers, async (mutant) => {
     const startMs = performance.now();
     const found = await (mutant.spec
       ? detectByTest(mutant.name, mutant.spec)
@@ -66,11 +70,27 @@ function runMocha(cwd: string, ...args: readonly string[]): Promise<string> {
   });
 }
 
-/** Describes the first run that fails with the mutant and passes without it. */
+/** Tries the seed that last detected the mutant, and searches for another if it no longer does. */
 async function detectByPlan(
+  mutant: Mutant,
+  options: MutantCheckOptions,
+): Promise<string | undefined> {
+  const firstSeed = knownSeeds.get(mutant.name);
+  const repeated =
+    firstSeed === undefined
+      ? undefined
+      : await findFailingRun({ ...mutant, runs: 1 }, { firstSeed, workers: 1 });
+  const run = repeated ?? (await findFailingRun(mutant, options));
+  if (run === undefined) return undefined;
+  rememberSeed(mutant.name, run.seed);
+  return `seed ${run.seed}: ${firstLineOf(run.failures)}`;
+}
+
+/** Returns the first run that fails with the mutant and passes without it. */
+async function findFailingRun(
   { name, only = 'usual', runs: budget = mutantRuns }: Mutant,
   { firstSeed, workers }: MutantCheckOptions,
-): Promise<string | undefined> {
+): Promise<SimOutcome | undefined> {
   for (let left = budget, first = firstSeed; left > 0; ) {
     const failed: SimOutcome[] = [];
     const options = { first, runs: left, mutant: name, only, maxFailures: 1, workers };
@@ -78,9 +98,10 @@ async function detectByPlan(
       if (outcome.failures.length > 0) failed.push(outcome);
     });
     if (failed.length === 0) return undefined;
-    for (const { seed, failures } of failed) {
+    for (const run of failed) {
+      const { seed } = run;
       const control = await controlRuns.run(1, () => simulateSeed(seed, only));
-      if (control.failures.length === 0) return `seed ${seed}: ${firstLineOf(failures)}`;
+      if (control.failures.length === 0) return run;
       console.log(`seed ${seed} fails without a mutant too: ${firstLineOf(control.failures)}`);
     }
     left -= summary.runs;
