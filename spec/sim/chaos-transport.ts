@@ -5,8 +5,13 @@
  * carry clock readings) are never duplicated: nodes send them at most once, and TCP preserves that.
  */
 
-import { Deferred, noop, runWithCallbacks } from '../../lib/base/maybe-promise.ts';
-import type { Timers } from '../../lib/base/runtime/interfaces.ts';
+import {
+  Deferred,
+  type MaybePromise,
+  noop,
+  runWithCallbacks,
+} from '../../lib/base/maybe-promise.ts';
+import type { System } from '../../lib/base/runtime/interfaces.ts';
 import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import {
   type OutdatedPeerListener,
@@ -14,6 +19,7 @@ import {
   type PeerAddress,
   PeerError,
   type PeerId,
+  type PeerRequest,
   type PeerRequestHandler,
   type Transport,
 } from '../../lib/cluster/transport/transport.ts';
@@ -55,20 +61,23 @@ export const noChaos: MessageFaultRates = {
 
 const forwards: ReadonlySet<number> = new Set([peerKinds.forward]);
 const atMostOnce: ReadonlySet<number> = new Set([peerKinds.ping, ...forwards]);
+/** The receiver delays these, because a delay at the sender would be missing from their age. */
+const aged: ReadonlySet<number> = new Set([peerKinds.consensus, ...forwards]);
 
 export class ChaosTransport implements Transport {
   readonly #inner: Transport;
-  readonly #timers: Timers;
+  readonly #system: System;
   readonly #random: SeededRandom;
   readonly #options: ChaosOptions;
   /** The last SET forwarded for each key. Plans use unique values, so a repeat is a retry. */
   readonly #lastForwarded = new Map<string, string>();
   /** Pending replies that have been delayed or dropped. */
   readonly #pendingReplies = new Set<Deferred<Buffer>>();
+  #isStopped = false;
 
-  constructor(inner: Transport, timers: Timers, random: SeededRandom, options: ChaosOptions) {
+  constructor(inner: Transport, system: System, random: SeededRandom, options: ChaosOptions) {
     this.#inner = inner;
-    this.#timers = timers;
+    this.#system = system;
     this.#random = random;
     this.#options = options;
   }
@@ -87,6 +96,7 @@ export class ChaosTransport implements Transport {
 
   /** Fails all pending requests, as the real transport does when it stops. */
   stop(): Promise<void> {
+    this.#isStopped = true;
     for (const reply of this.#pendingReplies) reply.reject(new PeerError('lost'));
     return this.#inner.stop();
   }
@@ -94,7 +104,7 @@ export class ChaosTransport implements Transport {
   handle(kind: number, handler: PeerRequestHandler): void {
     this.#inner.handle(kind, (request) => {
       try {
-        const response = handler(request);
+        const response = aged.has(kind) ? this.#handleLate(handler, request) : handler(request);
         if (kind === peerKinds.commit)
           runWithCallbacks(
             () => response,
@@ -107,6 +117,20 @@ export class ChaosTransport implements Transport {
         throw error;
       }
     });
+  }
+
+  #handleLate(handler: PeerRequestHandler, request: PeerRequest): MaybePromise<Buffer> {
+    const chaos = this.#options.chaos();
+    if (chaos === noChaos || !this.#random.chance(chaos.delay)) return handler(request);
+    const { clock, timers } = this.#system;
+    const sentAtMs = clock.monotonicMs() - request.ageMs;
+    const body = Buffer.from(request.body);
+    const response = new Deferred<Buffer>();
+    timers.after(this.#random.unit() * chaos.delayMaxMs, () => {
+      const ageMs = clock.monotonicMs() - sentAtMs;
+      if (!this.#isStopped) response.resolveWith(() => handler({ ...request, body, ageMs }));
+    });
+    return response;
   }
 
   setGuard(guard: Parameters<Transport['setGuard']>[0]): void {
@@ -212,7 +236,7 @@ export class ChaosTransport implements Transport {
       return this.#inner.call(peer, kind, body, timeoutMs, onPart);
     }
     if (random.chance(chaos.repeat) && !atMostOnce.has(kind)) {
-      this.#timers.after(random.unit() * chaos.delayMaxMs, () => {
+      this.#system.timers.after(random.unit() * chaos.delayMaxMs, () => {
         this.#inner.call(peer, kind, body, timeoutMs);
       });
     }
@@ -232,13 +256,13 @@ export class ChaosTransport implements Transport {
       // Fail early, like a broken connection, so that the sender has time to retry.
       if (forwards.has(kind) && random.chance(0.5)) lost.listen(disconnect, disconnect);
       this.#expire(reply, timeoutMs);
-    } else if (random.chance(chaos.delay)) {
+    } else if (!aged.has(kind) && random.chance(chaos.delay)) {
       this.#expire(reply, timeoutMs);
       const send = (): Deferred<Buffer> => this.#inner.call(peer, kind, body, timeoutMs, passPart);
       // A delay here would be missing from the request's age, which bounds the error of a ping's
       // clock reading. A ping is therefore sent at once, and its reply is delayed.
       const sent = kind === peerKinds.ping ? send() : undefined;
-      this.#timers.after(random.unit() * chaos.delayMaxMs, () => {
+      this.#system.timers.after(random.unit() * chaos.delayMaxMs, () => {
         if (reply.pending) pipeResult(sent ?? send(), reply);
       });
     } else return this.#inner.call(peer, kind, body, timeoutMs, onPart);
@@ -266,7 +290,7 @@ export class ChaosTransport implements Transport {
 
   #expire(reply: Deferred<Buffer>, timeoutMs: number): void {
     this.#pendingReplies.add(reply);
-    this.#timers.after(Math.min(timeoutMs, lossDetectionMs), () => {
+    this.#system.timers.after(Math.min(timeoutMs, lossDetectionMs), () => {
       this.#pendingReplies.delete(reply);
       reply.reject(new PeerError('timeout'));
     });

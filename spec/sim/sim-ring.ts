@@ -395,7 +395,7 @@ export class SimRing {
       maxFrameBytes,
     });
     const random = this.time.stream(`chaos ${host} ${this.time.nowMs}`);
-    return new ChaosTransport(inner, system.timers, random, {
+    return new ChaosTransport(inner, system, random, {
       chaos: () => this.chaos,
       withheld: this.droppedKinds,
       mark: (name) => this.onMark(name),
