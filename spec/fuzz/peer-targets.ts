@@ -261,9 +261,10 @@ export const peerTargets: readonly FuzzTarget[] = [
   }),
   codecTarget('read', {
     values: (['record', 'compare'] as const).map((mode) => ({
-      ...{ ...header, mode, version: Buffer.from('version') },
+      ...{ ...header, mode, skipsProposals: mode === 'record', version: Buffer.from('version') },
     })),
-    write: (message) => encodeReadRequest(message, message.mode, message.version),
+    write: (message) =>
+      encodeReadRequest(message, message.mode, message.version, message.skipsProposals),
     read: decodeReadRequest,
     errors: keyedMessageErrors,
   }),

@@ -10,13 +10,17 @@ import { Deferred, noop, runWithCallbacks } from '../../lib/base/maybe-promise.t
 import { AdmissionController } from '../../lib/base/runtime/admission-controller.ts';
 import { WaitTracker } from '../../lib/base/runtime/wait-tracker.ts';
 import type { Member } from '../../lib/cluster/gossip/member.ts';
-import { localCapabilities } from '../../lib/cluster/leadership/capabilities.ts';
+import {
+  baselineCapabilities,
+  localCapabilities,
+} from '../../lib/cluster/leadership/capabilities.ts';
 import { InFlight } from '../../lib/cluster/leadership/in-flight.ts';
 import { RerouteQueue } from '../../lib/cluster/leadership/reroute-queue.ts';
 import { RingView } from '../../lib/cluster/leadership/ring-view.ts';
 import { loadMembership } from '../../lib/cluster/membership/ring-rows.ts';
 import { Topology } from '../../lib/cluster/membership/topology.ts';
 import { BusyPeriods } from '../../lib/cluster/transport/busy-periods.ts';
+import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import {
   noTraffic,
   PeerError,
@@ -44,7 +48,9 @@ import type { RunCommands } from '../../lib/replication/pipeline/route/forward-s
 import { DamageTracker } from '../../lib/replication/quorum/damage-tracker.ts';
 import type { OperationSettings } from '../../lib/replication/quorum/deps.ts';
 import { ExpiryBarrier } from '../../lib/replication/quorum/expiry-barrier.ts';
+import { PendingCommits } from '../../lib/replication/quorum/pending-commits.ts';
 import { SloppyWriteTracker } from '../../lib/replication/quorum/sloppy-write-tracker.ts';
+import { UnfencedWrites } from '../../lib/replication/quorum/unfenced-writes.ts';
 import { UnreplicatedTransactions } from '../../lib/replication/quorum/unreplicated-transactions.ts';
 import { Operations } from '../../lib/server/node/operations.ts';
 import { KeyLocator, type RecordKey } from '../../lib/storage/records/record-key.ts';
@@ -84,6 +90,8 @@ export class ReplicationHarness {
   readonly down = new Set<PeerId>();
   /** Members reported as having higher latency. */
   readonly slow = new Set<PeerId>();
+  /** If set, peers claim to run 0.3.0, so that requests use direct commit whatever their quorums. */
+  isUnfenced = false;
   /** Maximum clock skew between members. */
   skewMs = 10;
   /** A log of all handled requests. */
@@ -231,7 +239,7 @@ export class ReplicationTestNode {
       },
       acceptsWrites: () => true,
       gossipStatus: () => 'up',
-      capabilities: () => localCapabilities,
+      capabilities: () => (harness.isUnfenced ? baselineCapabilities : localCapabilities),
       isCoordinating: () => true,
     });
     const inFlight = new InFlight();
@@ -246,6 +254,7 @@ export class ReplicationTestNode {
         configuredW: harness.w,
         strict: false,
         sloppyIncrements: false,
+        sloppyReads: false,
       }),
     };
     const transport = createTransport(harness, this);
@@ -279,13 +288,20 @@ export class ReplicationTestNode {
       inFlight,
       decisions: new InFlight(),
       forwardedTransactions: new InFlight(),
+      pendingCommits: new PendingCommits(),
+      unfenced: new UnfencedWrites(),
       unreplicated: new UnreplicatedTransactions(),
       expiries: new ExpiryBarrier(system, () => harness.skewMs),
       damage: new DamageTracker(replicaHarness.store),
       lastMessages: { hasRecentDisconnect: false, allDrained: undefined },
       acceptorStore: new AcceptorStore(replicaHarness.store, system, new Map()),
       failover: new Failover({
-        health: { isSilent: () => false, onSilent: () => undefined },
+        health: {
+          isSilent: () => false,
+          isSteady: (member) => !view.isDown(member),
+          maySeemSilent: () => false,
+          onSilent: () => undefined,
+        },
         ring: view,
         settings: () => settings,
         system,
@@ -377,13 +393,16 @@ function createTransport(harness: ReplicationHarness, node: ReplicationTestNode)
   const timers = harness.time.timers();
   const isUnreachable = (peer: PeerId): boolean =>
     harness.down.has(node.id) || harness.down.has(peer);
-  const call: Transport['call'] = (peer, kind, body, _timeoutMs, onPart) => {
+  const call: Transport['call'] = (peer, kind, body, timeoutMs, onPart) => {
     const response = new Deferred<Buffer>();
     const handler = harness.nodes.get(peer)?.handlers.get(kind);
     if (handler === undefined || isUnreachable(peer)) {
       response.reject(new PeerError('unreachable'));
       return response;
     }
+    // Only an election has no deadline of its own.
+    if (kind === peerKinds.consensus)
+      timers.after(timeoutMs, () => response.reject(new PeerError('timeout')));
     const respond = (deliver: () => void): void => {
       timers.after(oneWayMs, () =>
         isUnreachable(peer) ? response.reject(new PeerError('lost')) : deliver(),

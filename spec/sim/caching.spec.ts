@@ -87,7 +87,13 @@ describe('client-side caching in a ring', () => {
   it('invalidates the whole cache after an uncertain write, and again later', async () => {
     const { ring, pushes } = await ringWithCache();
     const key = await keyOf(ring, 1);
-    ring.droppedKinds.add(peerKinds.replicate).add(peerKinds.commit).add(peerKinds.hint);
+    // The first write wins the ballot, so that the second is sent whether or not it is fenced.
+    await ring.run(1, 'DEL', key);
+    ring.droppedKinds
+      .add(peerKinds.replicate)
+      .add(peerKinds.commit)
+      .add(peerKinds.hint)
+      .add(peerKinds.consensus);
     expect(await ring.run(1, 'SET', key, 'new')).to.match(/^-UNCERTAIN/);
     ring.droppedKinds.clear();
     await ring.time.advance(1000);

@@ -25,7 +25,7 @@ import {
   encodeOrderedResponse,
 } from '../../lib/replication/ordered/ordered-messages.ts';
 import { encodePayload } from '../../lib/replication/ordered/payload.ts';
-import { Proposer } from '../../lib/replication/ordered/proposer.ts';
+import { noLookUps, Proposer } from '../../lib/replication/ordered/proposer.ts';
 import type { CallResult } from '../../lib/replication/ordered/round.ts';
 import { RoundFailure } from '../../lib/replication/ordered/round.ts';
 import { SlotHoldings } from '../../lib/replication/ordered/slot-holdings.ts';
@@ -156,10 +156,18 @@ class ModelNode {
       layout: () => 1,
       votersOf: model.votersOf,
       canRecoverSeparately: () => true,
+      hasQuorum: () => true,
+      nearest: (members, asked) =>
+        model.random.shuffled(members).find((member) => !asked.includes(member)),
       call: (member, request) => send(member, { settled: [], request }),
       settle: (member, id) => void send(member, { settled: [id], request: { op: 'settle' } }),
     });
-    this.#holdings = new SlotHoldings(this.#proposer);
+    this.#holdings = new SlotHoldings({
+      clock: system.clock,
+      proposer: this.#proposer,
+      votersOf: model.votersOf,
+      generation: () => 0,
+    });
   }
 
   async run(): Promise<void> {
@@ -183,27 +191,22 @@ class ModelNode {
   }
 
   async #transact(slots: readonly number[]): Promise<void> {
-    const { acknowledged, failures, random, votersOf } = this.#model;
+    const { acknowledged, failures, random } = this.#model;
     const [proposer, holdings] = [this.#proposer, this.#holdings];
     const before = [...acknowledged];
-    const heldBallots = (): number[] => slots.map((slot) => holdings.ballotOf(slot, 0));
-    let claim: Claim = { layout: 1, slots, ballots: heldBallots() };
-    if (claim.ballots.includes(0)) {
-      const election = await proposer.elect({
-        slots,
-        retriedSlots: [],
-        lookUps: [],
-        lookBackMs: 0,
-      });
-      holdings.record(election, election.votes.get(this.#self), votersOf, {
-        generation: 0,
-        nowMs: 0,
-      });
-      claim = election.claim;
+    const ballots = slots.map((slot) => holdings.ballotOf(slot));
+    const missing = slots.filter((_, at) => ballots[at] === 0);
+    if (missing.length > 0) {
+      const election = await proposer.elect({ ...noLookUps, slots: missing });
+      holdings.record(election, election.votes.get(this.#self), 0);
+      for (const [at, slot] of missing.entries())
+        ballots[slots.indexOf(slot)] = election.claim.ballots[at] ?? 0;
     }
-    const isComplete = !heldBallots().includes(0) && slots.every((slot) => this.#owns(slot));
+    const claim: Claim = { layout: 1, slots, ballots };
     const read = (slot: number): number =>
-      isComplete ? (this.versions[slot] ?? 0) : this.#model.readQuorum(slot);
+      holdings.isComplete(slot) && this.#owns(slot)
+        ? (this.versions[slot] ?? 0)
+        : this.#model.readQuorum(slot);
     const writes = slots.map((slot): Write => [slot, 1 + read(slot)]);
     if (random.chance(0.25)) {
       await proposer.confirm(claim);

@@ -19,6 +19,7 @@ import type { SimPlan } from './plan-types.ts';
 import { isError } from './requests.ts';
 import type { CommandArg } from './sim-connection.ts';
 import type { SimRing } from './sim-ring.ts';
+import { mayBeOrdered } from './unfenced.ts';
 
 /** Time allowed for convergence. All owners run anti-entropy at least once a minute. */
 const convergenceTimeoutMs = 100_000;
@@ -148,7 +149,7 @@ function checkAcknowledged(
     const writes = history.writesOf(id);
     if (clients.isFlushed(writes) || writes.some((write) => copies.excused.has(write))) continue;
     if (writes.length === 0 && isOverwrittenInBatch(ledger, clients, id, key)) continue;
-    if (writes.length === 0 && plan.strict && isReplacedInProposal(ledger, clients, id, key))
+    if (writes.length === 0 && mayBeOrdered(plan) && isReplacedInProposal(ledger, clients, id, key))
       continue;
     const recorded = writes.filter(({ dot }) => coversDot(record.vv, dot));
     if (recorded.length === 0) {

@@ -123,6 +123,8 @@ describe('a write that one owner missed and another holds in a corrupt row', () 
     await runCommands(ring, 0, setup.slice(0, 1));
     await stop(missed);
     await runCommands(ring, owner(bad), setup.slice(1));
+    // An unsettled proposal would be another copy of the write.
+    await ring.time.advance(300);
     for (const kind of [...repairKinds, ...replicationKinds]) ring.droppedKinds.add(kind);
     for (const rank of [0, 1, 2]) if (rank !== missed) await stop(rank);
     await ring.startAll();
@@ -468,6 +470,8 @@ describe('a row that is corrupt at two of three owners', () => {
     }).bootstrap();
     await ring.time.run(ring.stop(2));
     await runCommands(ring, 0, [`SET ${key} 1`]);
+    // An unsettled proposal would be another copy of the write.
+    await ring.time.advance(300);
     for (const node of [0, 1]) {
       await ring.time.run(ring.stop(node));
       corruptRow(ring, node, lastRowOf(ring, node, key));

@@ -25,9 +25,12 @@ export function simulateHandovers(seed: number): Promise<SimOutcome> {
 }
 
 async function pauseCoordinator(ring: SimRing, key: string): Promise<string[]> {
+  // A fenced write would fail over at once.
+  const session = ring.session(1);
+  await ring.time.run(ring.begin(1, session, 'DYN.QUORUM', 'W', 1));
   ring.pause(0);
   await ring.time.advance(suspectMs);
-  const write = ring.begin(1, ring.session(1), 'INCR', key);
+  const write = ring.begin(1, session, 'INCR', key);
   await ring.time.advance(100);
   const hasWaited = write.pending;
   ring.resume(0);

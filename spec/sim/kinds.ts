@@ -8,6 +8,12 @@ import { simulateConsensus } from './consensus.ts';
 import { simulateCounters } from './counters.ts';
 import { simulateCrossGroup } from './cross-group.ts';
 import { simulateDatabases } from './databases.ts';
+import {
+  createFailoverPlan,
+  createFencingPlan,
+  createLateProposalPlan,
+  withDefaultSettings,
+} from './fencing-plan.ts';
 import { simulateHandovers } from './handovers.ts';
 import { simulateImports } from './imports.ts';
 import { simulateLinear } from './linear.ts';
@@ -32,8 +38,8 @@ import { type SimOutcome, simulate } from './simulate.ts';
 import { type PlanSizeName, planSizeOf, planSizes } from './sizes.ts';
 import { simulateSloppy } from './sloppy.ts';
 import { simulateStartups } from './startups.ts';
-import { createFailoverPlan, createFencingPlan, createLateProposalPlan } from './strict-plan.ts';
 import { simulateTransfers } from './transfers.ts';
+import { withoutDefaultFencing } from './unfenced.ts';
 import { simulateUsers } from './users.ts';
 import { simulateWorkers } from './workers.ts';
 
@@ -49,6 +55,9 @@ const workloads = {
   counters: simulateCounters,
   'cross-group': simulateCrossGroup,
   databases: simulateDatabases,
+  'default-failovers': (seed: number) =>
+    simulateLinear(withDefaultSettings(createFailoverPlan(seed))),
+  'default-fencing': (seed: number) => simulateLinear(withDefaultSettings(createFencingPlan(seed))),
   failovers: (seed: number) => simulateLinear(createFailoverPlan(seed)),
   fencing: (seed: number) => simulateLinear(createFencingPlan(seed)),
   imports: simulateImports,
@@ -70,24 +79,35 @@ const workloads = {
   workers: simulateWorkers,
 } as const;
 type WorkloadKind = keyof typeof workloads;
-export type PlanKind = PlanSizeName | 'changing' | WorkloadKind | LinearKind;
+type BaseKind = PlanSizeName | 'changing' | WorkloadKind | LinearKind;
+export type PlanKind = BaseKind | `unfenced-${BaseKind}`;
 
 const linearKinds: readonly LinearKind[] = [
   'linear',
   ...linearScenarios.map((fault) => `linear-${fault}` as const),
 ];
-export const planKinds: readonly PlanKind[] = [
+const baseKinds: readonly BaseKind[] = [
   ...(Object.keys(planSizes) as PlanSizeName[]),
   'changing',
   ...(Object.keys(workloads) as WorkloadKind[]),
   ...linearKinds,
 ];
 
+export const planKinds: readonly PlanKind[] = [
+  ...baseKinds,
+  ...baseKinds.map((kind) => `unfenced-${kind}` as const),
+];
+
+function baseOf(kind: PlanKind): BaseKind {
+  return kind.replace('unfenced-', '') as BaseKind;
+}
+
 export function isLinear(kind: PlanKind | undefined): boolean {
   return linearKinds.some((one) => one === kind);
 }
 
 export function isOfKind(seed: number, kind: PlanKind): boolean {
+  if (kind !== baseOf(kind)) return isOfKind(seed, baseOf(kind));
   if (kind === 'linear' || isWorkload(kind)) return true;
   if (isLinear(kind)) return kind === `linear-${linearScenarioOf(seed)}`;
   if (kind !== 'changing') return planSizeOf(seed) === kind;
@@ -95,6 +115,8 @@ export function isOfKind(seed: number, kind: PlanKind): boolean {
 }
 
 export function simulateSeed(seed: number, kind: PlanKind | undefined): Promise<SimOutcome> {
+  if (kind !== undefined && kind !== baseOf(kind))
+    return withoutDefaultFencing(() => simulateSeed(seed, baseOf(kind)));
   if (isWorkload(kind)) return workloads[kind](seed);
   return isLinear(kind) ? simulateLinear(createLinearPlan(seed)) : simulate(createPlan(seed));
 }

@@ -77,7 +77,7 @@ interface DiskState {
 export interface LedgerOptions {
   readonly siblingLimit: number;
   /** Ordered commit stores a record once it is chosen, which can be long after its execution. */
-  readonly isStrict?: boolean;
+  isOrdered?(): boolean;
   nowMs(): number;
   /** True if the node may delete its whole record of the key. */
   mayDrop(host: string, key: string, record: Record): boolean;
@@ -348,7 +348,7 @@ export class WriteLedger {
 
   /** A write must be later than all that its node had stored when the write can first have executed. */
   #checkTimestamp(watched: DiskState, where: string, key: string, { dot }: KnownWrite): void {
-    const executedAtMs = this.#options.isStrict
+    const executedAtMs = this.#options.isOrdered?.()
       ? this.#issued.undecidedSinceMs(key)
       : Number.POSITIVE_INFINITY;
     const before =

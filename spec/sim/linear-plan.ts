@@ -41,6 +41,8 @@ export interface LinearPlan {
   readonly trouble: LinearScenario | 'fencing' | 'failover';
   /** Enables strict mode with this many owners. */
   readonly strictN?: number;
+  /** Leaves strict mode off after all. */
+  readonly mayGoSloppy?: boolean;
   /** If set, only the clients of these nodes may get errors. */
   readonly mayFail?: readonly number[];
   /** The reply that the last request must get, as JSON. */

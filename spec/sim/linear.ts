@@ -15,6 +15,7 @@ import { type ShrinkResult, shrinkBy } from './shrink.ts';
 import type { SimConnection } from './sim-connection.ts';
 import { SimRing } from './sim-ring.ts';
 import type { SimOutcome } from './simulate.ts';
+import { SloppyWatch } from './sloppy-watch.ts';
 
 /** Generous time limit for all requests to complete. */
 const timeoutMs = 20_000;
@@ -25,14 +26,18 @@ const seedsPerCandidate = 12;
 const clockErrorMs = { exact: 2, skewed: 10 };
 
 export async function simulateLinear(plan: LinearPlan): Promise<SimOutcome> {
-  const { seed, trouble, mix, offsetsMs, appendfsync, strictN, mayFail } = plan;
+  const { seed, trouble, mix, offsetsMs, appendfsync, strictN, mayFail, mayGoSloppy } = plan;
   const n = strictN ?? 3;
   const ring = new SimRing(seed, {
     nodes: offsetsMs.length,
     offsetsMs,
     machines: offsetsMs.length + 1,
     quorum: [n, (n + 1) / 2, (n + 1) / 2],
-    directives: { partitions: '8', appendfsync, 'quorum-strict': strictN ? 'yes' : 'no' },
+    directives: {
+      partitions: '8',
+      appendfsync,
+      'quorum-strict': strictN && !mayGoSloppy ? 'yes' : 'no',
+    },
   });
   const failures: string[] = [];
   const unhandled = (error: unknown): void => {
@@ -41,11 +46,15 @@ export async function simulateLinear(plan: LinearPlan): Promise<SimOutcome> {
   process.on('unhandledRejection', unhandled);
   const startedMs = ring.time.nowMs;
   const recorder = new HistoryRecorder(() => ring.time.nowMs);
+  const hasFallbacks = offsetsMs.length > n || plan.actions.some(({ kind }) => kind === 'join');
+  const sloppy = mayGoSloppy ? new SloppyWatch(hasFallbacks) : undefined;
   try {
     await ring.bootstrap();
     const runner = new PlanRunner(ring, plan, recorder);
     for (const action of plan.actions) void runner.runFault(action);
     await runner.finish();
+    sloppy?.stop();
+    failures.push(...(sloppy?.failures ?? []));
     if (mayFail && [...runner.failedNodes].some((node) => !mayFail.includes(node)))
       failures.push(`a healthy node failed a request: ${[...recorder.troubles.keys()]}`);
     const lastReply = JSON.stringify(recorder.operations.at(-1)?.reply);
@@ -55,6 +64,7 @@ export async function simulateLinear(plan: LinearPlan): Promise<SimOutcome> {
   } catch (error) {
     unhandled(error);
   } finally {
+    sloppy?.stop();
     process.off('unhandledRejection', unhandled);
   }
   const hasFaults = plan.actions.length > 0;
@@ -69,7 +79,9 @@ export async function simulateLinear(plan: LinearPlan): Promise<SimOutcome> {
     errorMs: trouble === 'clocks' ? clockErrorMs.skewed : clockErrorMs.exact,
     wallErrorMs: clockErrorMs.exact + Math.max(...offsetsMs.map(Math.abs)),
   });
+  if (sloppy?.keys.size) counts.set('histories with sloppy writes', 1);
   for (const finding of findings) {
+    if (finding.keys.some((key) => sloppy?.keys.has(key))) continue;
     const name = `${finding.verdict}, ${trouble}, ${mix}`;
     counts.set(name, (counts.get(name) ?? 0) + 1);
     // Overlapping faults can leave too many uncertain writes for the search. Such runs are counted.

@@ -10,8 +10,8 @@ export const multiKeyMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/commands/transactions/multi-key.ts',
-        find: 'bytes <= maxRingWriteBytes &&',
-        replace: 'false &&',
+        find: 'maxRingWriteBytes = 16 * 1024 * 1024',
+        replace: 'maxRingWriteBytes = 0',
       },
     ],
   },

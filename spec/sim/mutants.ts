@@ -10,6 +10,7 @@ import { counterMutants } from './counter-mutants.ts';
 import { crossGroupMutants } from './cross-group-mutants.ts';
 import { detectorMutants } from './detector-mutants.ts';
 import { expiryMutants } from './expiry-mutants.ts';
+import { fencingMutants } from './fencing-mutants.ts';
 import { importMutants } from './import-mutants.ts';
 import { linearMutants } from './linear-mutants.ts';
 import { multiKeyMutants } from './multi-key-mutants.ts';
@@ -39,7 +40,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'V2',
     why: 'the epoch is not renewed when a commit fails',
-    only: 'small',
+    only: 'unfenced-small',
     edits: [
       { file: 'lib/storage/replica/replica.ts', find: '    this.actors.renew();\n', replace: '' },
     ],
@@ -513,6 +514,7 @@ export const mutants: readonly Mutant[] = [
   ...expiryMutants,
   ...importMutants,
   ...orderedMutants,
+  ...fencingMutants,
   ...crossGroupMutants,
   ...counterMutants,
   ...sentinelMutants,

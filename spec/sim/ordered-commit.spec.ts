@@ -14,6 +14,8 @@ describe('ordered commit', () => {
     ['late-proposals', 6, 'keeps an expired key expired'],
     ['long-work', 8, 'waits for a node that has announced long work'],
     ['failovers', 12, 'hides one fault from the clients of other nodes'],
+    ['default-fencing', 8, 'is linearizable by default, on keys without a sloppy write'],
+    ['default-failovers', 8, 'hides one fault by default'],
   ] as const) {
     it(title, async () => {
       for (let seed = 1; seed <= runs; seed += 1)
@@ -75,11 +77,11 @@ describe('ordered commit', () => {
         );
     });
 
-  it('serializes strict and default writers of one key in a healthy ring', async () => {
+  it('serializes fenced and direct writers of one key in a healthy ring', async () => {
     const { ring } = await startRing(5, 'no');
-    const write = async (node: number, strict: string) => {
+    const write = async (node: number, w: number) => {
       const connection = ring.connect(node);
-      await connection.send('DYN.POLICY', 'quorum-strict', strict);
+      await connection.send('DYN.QUORUM', 'W', w);
       const numbers: unknown[] = [];
       for (let count = 0; count < 20; count += 1)
         numbers.push(
@@ -90,7 +92,7 @@ describe('ordered commit', () => {
         );
       return numbers;
     };
-    const writers = ring.present.flatMap((node) => [write(node, 'yes'), write(node, 'no')]);
+    const writers = ring.present.flatMap((node) => [write(node, 2), write(node, 1)]);
     const numbers = (await ring.time.run(Promise.all(writers))).flat();
     expect(numbers).to.have.members(Array.from({ length: 400 }, (_, at) => 1 + (at >> 1)));
   });

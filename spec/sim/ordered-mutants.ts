@@ -119,8 +119,13 @@ export const orderedMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/pipeline/modes/direct-mode.ts',
-        find: 'this.#beginOrdered(request);',
-        replace: ';',
+        find: 'shouldOrder(deps, request, request.recordKeys))',
+        replace: 'false)',
+      },
+      {
+        file: 'lib/replication/pipeline/modes/direct-mode.ts',
+        find: 'if (this.canFence(request)) this',
+        replace: 'if (false) this',
       },
     ],
   },
@@ -155,8 +160,9 @@ export const orderedMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/pipeline/claim/claimer.ts',
-        find: '    onClaimed();',
-        replace: 'this.#deps.replica.dotSource.clock.repeatFrom(0, onClaimed);',
+        find: 'this.#onClaimed = onClaimed;',
+        replace:
+          'this.#onClaimed = (batch) => deps.replica.dotSource.clock.repeatFrom(0, () => onClaimed(batch));',
       },
     ],
   },
@@ -167,7 +173,7 @@ export const orderedMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/ordered/slot-holdings.ts',
-        find: 'isQuorum(voters(slot), isEqual)',
+        find: 'isQuorum(voters(slot), isEqual) && !voters(slot)[0]?.some(differs)',
         replace: 'true',
       },
     ],
@@ -202,8 +208,8 @@ export const orderedMutants: readonly Mutant[] = [
     only: 'fencing',
     edits: [
       {
-        file: 'lib/replication/operations/quorum-policy.ts',
-        find: 'return 2 * Math.min(r ?? quorum.r, w ?? quorum.w) > quorum.n;',
+        file: 'lib/replication/quorum/fencing.ts',
+        find: 'return (strict ?? quorum.strict) || ring.fencesByDefault();',
         replace: 'return false;',
       },
     ],
@@ -238,9 +244,9 @@ export const orderedMutants: readonly Mutant[] = [
     only: 'late-proposals',
     edits: [
       {
-        file: 'lib/replication/reads/strict-read.ts',
-        find: 'await writeNothing();',
-        replace: '',
+        file: 'lib/replication/reads/expired-reads.ts',
+        find: 'read.fence(at)',
+        replace: 'undefined',
       },
     ],
   },

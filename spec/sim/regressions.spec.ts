@@ -160,6 +160,7 @@ describe('a write in a ring with fewer members than W', () => {
   it('is forwarded with the configured W, in case the ring grows while it is in flight', async () => {
     const ring = await new SimRing(1, { nodes: 2, quorum: [3, 1, 3] }).bootstrap();
     const [, other = 0] = await ownersOf(ring, 'key');
+    await ring.time.advance(2000);
     const requested: (number | undefined)[] = [];
     DirectCommit.prototype.commit = function (executed) {
       requested.push(executed.request.w);

@@ -21,6 +21,7 @@ import type { SimPlan } from './plan-types.ts';
 import { ReadYourWritesChecker } from './read-your-writes.ts';
 import { formatReply, isError, keysWrittenBy } from './requests.ts';
 import { isHarmless } from './ring-changes.ts';
+import { mayBeOrdered } from './unfenced.ts';
 
 /** Errors that are legitimate in a healthy ring. Some plans skew the clocks by seconds. */
 const healthyErrors =
@@ -39,7 +40,7 @@ export class ReplyChecker {
   readonly #w: number;
   readonly #hasClockFaults: boolean;
   readonly #hasSlowDisks: boolean;
-  readonly #isStrict: boolean;
+  readonly #isOrdered: boolean;
   /** For each key, the values that an acknowledged compare-and-set has replaced. */
   readonly #exchanged = new Map<string, Set<unknown>>();
 
@@ -48,7 +49,7 @@ export class ReplyChecker {
     this.#history = history;
     [, , this.#w] = plan.quorum;
     this.#hasClockFaults = plan.actions.some(({ fault }) => fault.kind === 'clock');
-    this.#isStrict = plan.strict;
+    this.#isOrdered = mayBeOrdered(plan);
     this.#hasSlowDisks = plan.actions.some(({ fault }) => fault.kind === 'slow-disk');
     this.#order = new ReadYourWritesChecker(checks, history);
     const { lose, loseAnswer, repeat, delay } = plan.chaos;
@@ -256,7 +257,7 @@ export class ReplyChecker {
     if (this.#history.isFlushed(writes)) return;
     const isReplaced = (): boolean =>
       isOverwrittenInBatch(ledger, this.#history, id, key) ||
-      (this.#isStrict && isReplacedInProposal(ledger, this.#history, id, key));
+      (this.#isOrdered && isReplacedInProposal(ledger, this.#history, id, key));
     if (writes.length === 0 && isReplaced()) {
       mark('acknowledged as replaced within one write');
       return;

@@ -424,7 +424,7 @@ describe('a simulated ring', () => {
     }
   });
 
-  it('retries collection reads, but not scripts, when the coordinator is paused', async () => {
+  it('retries collection reads and scripts when the coordinator is paused', async () => {
     const ring = await found(4, { nodes: 3 });
     await ring.run(0, 'RPUSH', 'list', 'a', 'b');
     const [first = 0, second = 0] = await ownersOf(ring, 'list');
@@ -433,10 +433,10 @@ describe('a simulated ring', () => {
     const script = 'return redis.call("INCR", KEYS[1])';
     const counted = ring.begin(second, ring.session(second), 'EVAL', script, 1, '{list}count');
     expect(await ring.time.run(read)).to.deep.equal(['a', 'b']);
-    expect(await ring.time.run(counted)).to.match(/^-UNCERTAIN/);
+    expect(await ring.time.run(counted)).to.equal(1);
     ring.resume(first);
     await ring.time.advance(tenSecondsMs);
-    expect(await ring.run(second, 'GET', '{list}count')).to.be.oneOf([null, '1']);
+    expect(await ring.run(second, 'GET', '{list}count')).to.equal('1');
   });
 
   it('grants SET NX to exactly one of twenty racing clients', async () => {

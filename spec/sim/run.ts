@@ -17,7 +17,7 @@
  *                      crashes, on one node or three (combinations.ts)
  *                    linear: linearizability tests (linear-plan.ts); for a single scenario, use
  *                      linear-healthy, -crowd, -pauses, -restarts, -clocks or -distances
- *                    fencing, failovers, late-proposals: strict mode (strict-plan.ts)
+ *                    fencing, failovers, late-proposals: strict mode (fencing-plan.ts)
  *                    list-append: serializability of strict transactions (list-append.ts)
  *                    consensus: the protocol of ordered commit on its own (consensus.ts)
  *                    bootstrap: create a ring from partial DNS answers

@@ -24,6 +24,7 @@ import { PurgeChecker } from './purge-checker.ts';
 import { ReplicaInspector } from './replica-inspector.ts';
 import { defaultWeight } from './ring-changes.ts';
 import { SimRing } from './sim-ring.ts';
+import { mayBeOrdered } from './unfenced.ts';
 
 const { hashes } = createRealSystem(silentLog);
 const maxLivenessMs = 120_000;
@@ -60,7 +61,7 @@ export async function simulate(plan: SimPlan): Promise<SimOutcome> {
   const isPrompt = layoutsMatchDisk(plan);
   const ledger = new WriteLedger(clients, hashes.crc32, {
     siblingLimit: plan.siblingLimit,
-    isStrict: plan.strict,
+    isOrdered: () => mayBeOrdered(plan),
     nowMs: () => ring.time.nowMs,
     mayDrop: (host, key, record) => {
       const node = ring.machines.findIndex((machine) => machine.host === host);

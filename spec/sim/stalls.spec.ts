@@ -113,6 +113,8 @@ describe('a key whose owners have all stepped down, on a fast network', () => {
   for (const verb of ['APPEND', 'RPUSH']) {
     it(`queues ${verb} until an owner reacquires leadership`, async () => {
       const ring = await new SimRing(91, { nodes: 5 }).bootstrap();
+      // A retry needs owners that were running well before its first attempt.
+      await ring.time.advance(1000);
       for (const node of [0, 1, 2]) stall(ring, node, 200 + 20 * node);
       for (const lengths of await appendLengths(ring, 4, verb)) {
         expect(lengths).to.deep.equal(oneToForty);

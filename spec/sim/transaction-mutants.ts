@@ -59,7 +59,7 @@ export const transactionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/frontend/transaction-service.ts',
-        find: '    await this.#deps.replica.staging.settled(recordKeys);\n',
+        find: '    await replica.staging.settled(recordKeys);\n',
         replace: '',
       },
     ],

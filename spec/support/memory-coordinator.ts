@@ -80,6 +80,7 @@ export class MemoryCoordinator implements Coordinator {
       configuredW: majority,
       strict: false,
       sloppyIncrements: false,
+      sloppyReads: false,
     };
   }
 

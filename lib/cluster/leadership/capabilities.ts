@@ -42,6 +42,7 @@ export const localCapabilities: CapabilitySet = 2 ** (baselineBits + capabilityN
 const chunksBit = 1 << 8;
 
 export function hasCapability(capabilities: CapabilitySet, capability: Capability): boolean {
+  if (capabilities === localCapabilities) return true;
   return (capabilities & (1 << (baselineBits + capabilityNames.indexOf(capability)))) !== 0;
 }
 
@@ -69,7 +70,7 @@ export interface MemberCapabilitiesOptions {
 /** Tracks the capabilities that each member has advertised. */
 export class MemberCapabilities {
   readonly #options: MemberCapabilitiesOptions;
-  readonly #announced = new Map<number, CapabilitySet>();
+  readonly #announced: (CapabilitySet | undefined)[] = [];
   #common: CapabilitySet;
   #persisted: CapabilitySet;
 
@@ -95,7 +96,7 @@ export class MemberCapabilities {
   }
 
   of(member: number): CapabilitySet {
-    return this.#announced.get(member) ?? this.#common;
+    return this.#announced[member] ?? this.#common;
   }
 
   /** Records a member's capabilities. `common` is that member's view of the ring-wide set. */
@@ -103,12 +104,12 @@ export class MemberCapabilities {
     // While the common set is incomplete, always recompute it: the member that limited it may have
     // been removed.
     const isComplete = this.#common === localCapabilities;
-    if (isComplete && this.#announced.get(member) === capabilities) return;
-    this.#announced.set(member, capabilities);
+    if (isComplete && this.#announced[member] === capabilities) return;
+    this.#announced[member] = capabilities;
     const others = this.#options.others();
     const assumed = this.#common | common;
     const known = others.reduce(
-      (all, other) => all & (this.#announced.get(other) ?? assumed),
+      (all, other) => all & (this.#announced[other] ?? assumed),
       localCapabilities,
     );
     this.#setCommon(known);

@@ -6,8 +6,8 @@
  * Invariant: all in-flight requests on a slot were routed with one layout to one coordinator.
  *
  * A request therefore waits here if it was rejected, if the layout or coordinator has changed, if
- * there is no coordinator, or if an earlier request is waiting. Once the slot has nothing in
- * flight, the waiting requests are released in arrival order.
+ * there is no coordinator, if most owners are silent, or if an earlier request is waiting. Once the
+ * slot has nothing in flight, the waiting requests are released in arrival order.
  */
 
 import type { System } from '../../base/runtime/interfaces.ts';
@@ -36,10 +36,15 @@ export interface RerouteTicket {
   readonly slots: readonly number[];
   /** The start of the request's timeout, on the monotonic clock. */
   readonly sinceMs: number;
+  /** Time since then that does not count toward the timeout. */
+  readonly graceMs?: number;
   /** True if the request never runs without a lease, so it need not await this node's transitions. */
   readonly alwaysLeases?: boolean;
   /** `executorOf` returns undefined if no owner of the slot is coordinating. */
-  readonly coordinators: { executorOf(slot: number): number | undefined };
+  readonly coordinators: {
+    executorOf(slot: number): number | undefined;
+    isInDoubt(slot: number): boolean;
+  };
 }
 
 interface Waiter {
@@ -67,6 +72,7 @@ export class RerouteQueue {
     for (const slot of slots) {
       if (this.#earliest.size > 0 && (this.#earliest.get(slot) ?? sequence) < sequence)
         return false;
+      if (coordinators.isInDoubt(slot)) return false;
       const coordinator = coordinators.executorOf(slot);
       if (coordinator === undefined && this.#deps.expectsCoordinator(slot)) return false;
       if (this.#countOf(slot) === 0) continue;
@@ -117,16 +123,18 @@ export class RerouteQueue {
 
   #poll(): void {
     const cutoffMs = this.#deps.cutoffMs();
+    const isInTime = ({ sinceMs, graceMs = 0 }: RerouteTicket): boolean =>
+      sinceMs + graceMs >= cutoffMs;
     const all = this.#waiting.sort((a, b) => a.ticket.sequence - b.ticket.sequence);
     this.#waiting = [];
     this.#earliest.clear();
     const released: Waiter[] = [];
     for (const waiter of all) {
-      if (waiter.ticket.sinceMs < cutoffMs || this.#isReady(waiter.ticket)) released.push(waiter);
+      if (!isInTime(waiter.ticket) || this.#isReady(waiter.ticket)) released.push(waiter);
       else this.#add(waiter);
     }
     if (this.#waiting.length > 0) this.#schedulePoll();
-    for (const { ticket, resume } of released) resume(ticket.sinceMs >= cutoffMs);
+    for (const { ticket, resume } of released) resume(isInTime(ticket));
   }
 
   /**

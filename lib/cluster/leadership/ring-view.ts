@@ -285,6 +285,11 @@ export class RingView {
     return true;
   }
 
+  /** False while a member runs 0.3.0, which fences only strict requests. */
+  fencesByDefault(): boolean {
+    return this.allSupport('version-0.4');
+  }
+
   /** Number of members that lack at least one of this node's capabilities. */
   get outdated(): number {
     const isOutdated = (member: number): boolean =>

@@ -62,6 +62,8 @@ interface Peer {
   /** `PeerTraffic.foregroundCount` at the last tick. */
   foregroundCount: number;
   watchedUntilMs: number;
+  /** When the peer was last silent or not up, or when this node last paused. */
+  troubledAtMs: number;
   /** True if a call to the peer was pending at the last tick. */
   wasAwaited: boolean;
   /**
@@ -113,6 +115,7 @@ export class PeerHealth {
         stateVersion: -1,
         foregroundCount: 0,
         watchedUntilMs: 0,
+        troubledAtMs: 0,
         wasAwaited: false,
         hasPinged: false,
       };
@@ -201,6 +204,18 @@ export class PeerHealth {
     return this.#peers[member]?.core.isSilent === true;
   }
 
+  /** True if neither this node nor the member has had reason to bypass the other lately. */
+  isSteady(member: number, nowMs: number): boolean {
+    const peer = this.#peers[member];
+    if (peer?.core.status !== 'up' || this.maySeemSilent(nowMs - this.#tickedAtMs)) return false;
+    return nowMs - peer.troubledAtMs > this.#options.silenceMs;
+  }
+
+  /** True if a peer that has heard nothing from this node for so long may consider it silent. */
+  maySeemSilent(gapMs: number): boolean {
+    return gapMs >= this.#options.silenceMs / 4 - 2 * healthTickMs;
+  }
+
   onSilent(listener: (member: number) => void): void {
     this.#silentListeners.push(listener);
   }
@@ -256,6 +271,7 @@ export class PeerHealth {
   #tick(): void {
     const nowMs = this.#system.clock.monotonicMs();
     if (nowMs - this.#tickedAtMs < healthTickMs / 2) return;
+    const hasPaused = this.maySeemSilent(nowMs - this.#tickedAtMs);
     this.#tickedAtMs = nowMs;
     this.#ticks += 1;
     const routine =
@@ -263,6 +279,7 @@ export class PeerHealth {
     const stateVersion = this.#options.stateVersion();
     for (const peer of this.#byId.values()) {
       const needsProbe = this.#observe(peer, nowMs);
+      if (hasPaused || peer.core.isSilent || peer.core.status !== 'up') peer.troubledAtMs = nowMs;
       const isDue = peer === routine || peer.stateVersion < stateVersion || needsProbe;
       if (isDue && nowMs - peer.pingedAtMs > pingPeriodMs - healthTickMs / 2) this.#ping(peer);
     }

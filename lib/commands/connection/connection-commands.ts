@@ -148,6 +148,7 @@ function reset(call: CommandContext): Reply {
   session.w = undefined;
   session.strict = undefined;
   session.sloppyIncrements = undefined;
+  session.sloppyReads = undefined;
   session.contexts = undefined;
   return new SimpleString('RESET');
 }

@@ -1,4 +1,4 @@
-/** DYN.POLICY, which overrides `quorum-strict` and `sloppy-increments` for one connection. */
+/** DYN.POLICY, which overrides `quorum-strict`, `sloppy-increments` and `sloppy-reads` for one connection. */
 
 import { RedisError } from '../../base/errors.ts';
 import { MapReply } from '../../redis/resp/reply.ts';
@@ -7,18 +7,21 @@ import { OptionReader } from '../protocol/arguments.ts';
 
 export const dynPolicy: Handler = ({ coordinator, session }, args) => {
   const options = new OptionReader(args, 1);
-  let { strict, sloppyIncrements } = session;
+  let { strict, sloppyIncrements, sloppyReads } = session;
   while (!options.done) {
     if (options.take('quorum-strict')) strict = parseOverride(options);
     else if (options.take('sloppy-increments')) sloppyIncrements = parseOverride(options);
+    else if (options.take('sloppy-reads')) sloppyReads = parseOverride(options);
     else options.reject();
   }
   session.strict = strict;
   session.sloppyIncrements = sloppyIncrements;
+  session.sloppyReads = sloppyReads;
   const defaults = coordinator.quorum(session.db);
   return new MapReply([
     ['quorum-strict', (strict ?? defaults.strict) ? 'yes' : 'no'],
     ['sloppy-increments', (sloppyIncrements ?? defaults.sloppyIncrements) ? 'yes' : 'no'],
+    ['sloppy-reads', (sloppyReads ?? defaults.sloppyReads) ? 'yes' : 'no'],
   ]);
 };
 

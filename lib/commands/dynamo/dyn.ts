@@ -55,7 +55,12 @@ const dynGet: Handler = (call, args) => {
     else if (options.take('local')) local = true;
     else options.reject();
   }
-  const readOptions: ReadOptions = { local, r, strict: call.policy.strict };
+  const readOptions: ReadOptions = {
+    local,
+    r,
+    strict: call.policy.strict,
+    sloppy: call.policy.sloppy === 'read',
+  };
   return andThen(coordinator.readRecord(session.db, key, readOptions), (record) =>
     record === undefined ? null : siblingsReply(call, record, seal),
   );
@@ -253,7 +258,8 @@ export const dynCommands: readonly Command[] = [
     arity: -1,
     flags: ['noscript', 'stale', 'fast', 'no_multi'],
     summary: 'Get or set what this connection may do while owners are unreachable',
-    syntax: '[QUORUM-STRICT <YES | NO | DEFAULT>] [SLOPPY-INCREMENTS <YES | NO | DEFAULT>]',
+    syntax:
+      '[QUORUM-STRICT <YES | NO | DEFAULT>] [SLOPPY-INCREMENTS <YES | NO | DEFAULT>] [SLOPPY-READS <YES | NO | DEFAULT>]',
     handler: dynPolicy,
   },
   ringCommand,

@@ -80,9 +80,9 @@ export function peekKey(
   borrows = false,
 ): MaybePromise<VisibleValue | undefined> {
   const { db, r } = call.session;
-  const { strict } = call.policy;
+  const { sloppy, strict } = call.policy;
   if (r !== undefined || strict !== undefined)
-    return call.coordinator.read(db, key, { r, strict, borrows });
+    return call.coordinator.read(db, key, { r, strict, sloppy: sloppy === 'read', borrows });
   return call.coordinator.read(db, key, borrows ? borrowing : undefined);
 }
 

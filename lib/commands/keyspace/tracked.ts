@@ -60,7 +60,11 @@ export function trackedRead(
   const target = { db, key: ownedCopy(key) };
   return contexts.inOrder(() => {
     contexts.checkCapacity(target);
-    const record = coordinator.readRecord(db, target.key, { r, strict: session.strict });
+    const record = coordinator.readRecord(db, target.key, {
+      r,
+      strict: session.strict,
+      sloppy: call.policy.sloppy === 'read',
+    });
     return andThen(record, (found) => {
       contexts.set(target, found?.vv ?? emptyVersionVector);
       return found && visibleSibling(found, wallMsOf(call));

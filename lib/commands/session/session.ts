@@ -120,6 +120,7 @@ export class Session implements PopRecipient {
   /** Overrides from DYN.POLICY. Undefined means the database's setting. */
   strict: boolean | undefined;
   sloppyIncrements: boolean | undefined;
+  sloppyReads: boolean | undefined;
   /** The causal context last seen for each key. Set by DYN.CONTEXT TRACK ON. */
   contexts: TrackedContexts | undefined;
 

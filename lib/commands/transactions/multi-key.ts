@@ -1,7 +1,6 @@
 /**
- * Makes MSET, DEL, MGET and EXISTS atomic where that costs no availability: on a single node, and for
- * keys of one group while its majority quorums are reachable. Otherwise they run key by key, except
- * in strict mode.
+ * Makes MSET, DEL, MGET and EXISTS atomic while their majority quorums are reachable. Otherwise, and if
+ * they are very large, they run key by key, except in strict mode.
  */
 
 import type { MaybePromise } from '../../base/maybe-promise.ts';
@@ -86,7 +85,7 @@ export function writeAtomically(
   const bytes = args.reduce((sum, { length }) => sum + length, 0);
   if (bytes <= maxRingWriteBytes && isOneGroup(call, keys, access))
     return writeInTransaction(call, retainArguments(args), write);
-  return isStrictCall(call)
+  return isStrictCall(call) || (bytes <= maxRingWriteBytes && areFenced(call, keys, access))
     ? writeInTransaction(call, retainArguments(args), { ...write, traits: generalTraits })
     : write.handler(call, args);
 }
@@ -103,6 +102,14 @@ function isOneGroup(
   access: MultiKeyAccess,
 ): boolean {
   return keys.length <= maxTransactionKeys && access.isAvailableGroup(session.db, keys, session);
+}
+
+function areFenced(
+  { session }: CommandContext,
+  keys: readonly Buffer[],
+  access: MultiKeyAccess,
+): boolean {
+  return keys.length <= maxTransactionKeys && access.areFenced(session.db, keys, session);
 }
 
 /** If the transaction is refused, the pipeline may have the keys written one by one. */
@@ -175,10 +182,12 @@ export function readAtomically(
 ): MaybePromise<Reply> {
   const { deps, session } = call;
   const access = deps.cluster.isMultiNode && borrowedArgs.length > 2 && multiKeyAccessOf(call);
-  const isGroup = access && isOneGroup(call, borrowedArgs.slice(1), access);
-  if (!access || !(isGroup || isStrictCall(call))) return read.handler(call, borrowedArgs);
+  if (!access) return read.handler(call, borrowedArgs);
+  const names = borrowedArgs.slice(1);
+  const needsNoLocks = isOneGroup(call, names, access) || areFenced(call, names, access);
+  if (!needsNoLocks && !isStrictCall(call)) return read.handler(call, borrowedArgs);
   const args = retainArguments(borrowedArgs);
-  if (!isGroup) return readLocked(call, args, read);
+  if (!needsNoLocks) return readLocked(call, args, read);
   const keys = args.slice(1);
   const strict = call.policy?.strict;
   const toReply = (result: AtomicReadResult): MaybePromise<Reply> => {
@@ -188,7 +197,7 @@ export function readAtomically(
     return read.toReply(call, result, keys);
   };
   deps.keyspace.prefetch(keys);
-  return andThen(access.readGroup(session.db, keys, session.r, strict), (result) => {
+  const onRead = (result: AtomicReadResult): MaybePromise<Reply> => {
     if (result !== 'contended') return toReply(result);
     const locked = readContended(call, args, read);
     return access
@@ -196,7 +205,15 @@ export function readAtomically(
       .then((outcome) =>
         typeof outcome === 'object' && 'reply' in outcome ? outcome.reply : toReply(outcome),
       );
-  });
+  };
+  // If owners have failed during the read, hints or sloppy reads may still answer for each key.
+  const onFailed = (error: unknown): MaybePromise<Reply> => {
+    const hasLostOwners = !deps.keyspace.transactions.haveQuorums(session.db, keys, session);
+    if (isStrictCall(call) || !hasLostOwners) throw error;
+    return read.handler(call, args);
+  };
+  const result = access.readGroup(session.db, keys, session.r, strict);
+  return isPromise(result) ? result.then(onRead, onFailed) : onRead(result);
 }
 
 /** A reply that is too large for a transaction is streamed, key by key. */

@@ -24,7 +24,9 @@ import type { Throttle } from '../pipeline/admit/throttle.ts';
 import type { DamageTracker } from '../quorum/damage-tracker.ts';
 import type { LeadershipView, OperationSettings, SlotHashes, TermsView } from '../quorum/deps.ts';
 import type { ExpiryBarrier } from '../quorum/expiry-barrier.ts';
+import type { PendingCommits } from '../quorum/pending-commits.ts';
 import type { SloppyWriteTracker } from '../quorum/sloppy-write-tracker.ts';
+import type { UnfencedWrites } from '../quorum/unfenced-writes.ts';
 import type { UnreplicatedTransactions } from '../quorum/unreplicated-transactions.ts';
 
 export interface ReplicationComponents {
@@ -65,6 +67,8 @@ export interface ReplicationComponents {
   readonly decisions: InFlight;
   /** The forwarded requests in flight, both sent and received. See `LeadershipDeps`. */
   readonly forwardedTransactions: InFlight;
+  readonly pendingCommits: PendingCommits;
+  readonly unfenced: UnfencedWrites;
   readonly unreplicated: UnreplicatedTransactions;
   readonly lastMessages: Pick<FailedPeerDrain, 'hasRecentDisconnect' | 'allDrained'>;
   /** Reports which other members act as coordinators. */

@@ -9,13 +9,11 @@ import { LockTable } from '../locks/lock-table.ts';
 import { RequestBatcher } from '../messaging/request-batcher.ts';
 import type { Coordinator } from '../operations/coordinator.ts';
 import type { Consensus } from '../ordered/consensus.ts';
-import { SlotHoldings } from '../ordered/slot-holdings.ts';
 import type { DirectCommitDeps } from '../pipeline/commit/direct-commit.ts';
 import type { CommitModesDeps } from '../pipeline/modes/commit-modes.ts';
 import { WritePipeline } from '../pipeline/pipeline.ts';
 import { KeyRequest } from '../pipeline/requests/key-request.ts';
 import type { UnackedPops } from '../pops/unacked-pops.ts';
-import { PendingCommits } from '../quorum/pending-commits.ts';
 import type { ReplicationComponents } from './components.ts';
 import { createRingBackend, createSingleNodeBackend } from './node-transactions.ts';
 
@@ -57,9 +55,8 @@ export function createPipeline(
     ...node,
     ...components,
     commitMessages: new RequestBatcher(node, peerKinds.commit),
-    pendingCommits: new PendingCommits(),
     claimed: new LockTable(),
-    holdings: new SlotHoldings(components.consensus.proposer),
+    holdings: components.consensus.holdings,
     records: replica.staging,
     secondRound,
   };

@@ -114,6 +114,10 @@ export class NodeCoordinator implements Coordinator, MultiKeyAccess {
     return this.#deps.ring.isAvailableGroup(db, keys, quorums);
   }
 
+  areFenced(db: number, keys: readonly Buffer[], quorums: QuorumOverrides): boolean {
+    return this.#deps.ring.areFenced(db, keys, quorums);
+  }
+
   readGroup(
     db: number,
     keys: readonly Buffer[],

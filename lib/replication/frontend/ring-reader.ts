@@ -2,7 +2,7 @@
 
 import {
   andThen,
-  type Deferred,
+  Deferred,
   type MaybePromise,
   noop,
   runWithCallbacks,
@@ -10,8 +10,9 @@ import {
 import type { Record } from '../../model/causal/record.ts';
 import { isSameSet } from '../../model/ring/preference-list.ts';
 import { slotOf } from '../../model/ring/slots.ts';
-import type { Update, VisibleValue } from '../../model/strings/update.ts';
+import type { VisibleValue } from '../../model/strings/update.ts';
 import type { Element } from '../../storage/engine/element-keys.ts';
+import { visibleOnceResolved } from '../../storage/records/provisional-metadata.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import { clusterDatabase } from '../../storage/replica/rows/slot-counts.ts';
 import { explainKey } from '../inspection/explain.ts';
@@ -26,16 +27,20 @@ import type {
   KeysCoordinator,
   KeyspaceReader,
   KeyspaceScope,
+  KeyValues,
   PlainReadOptions,
   QuorumOverrides,
   ReadOptions,
 } from '../operations/coordinator.ts';
 import type { Quorum } from '../operations/quorum-policy.ts';
-import { usesOrderedCommit } from '../operations/quorum-policy.ts';
+import { isQuorum } from '../ordered/election-core.ts';
+import { countsOnlyOwners, isFenceable } from '../quorum/fencing.ts';
 import { ownerRoutes } from '../quorum/routes.ts';
 import { AtomicReads } from '../reads/atomic-reads.ts';
-import { countSiblings, type DigestReads } from '../reads/digest-reads.ts';
-import { emptyUpdate, readStrictly } from '../reads/strict-read.ts';
+import type { DigestReads } from '../reads/digest-reads.ts';
+import { confirmExpiries, hasExpired } from '../reads/expired-reads.ts';
+import { countSiblings } from '../reads/read-values.ts';
+import { withSloppyFallback } from '../reads/sloppy-read.ts';
 import { flushRing } from '../replicator/ring-flush.ts';
 import type { MasterSlots } from '../scans/master-slots.ts';
 import { countRingKeys, randomKeyOfRing, scanRing } from '../scans/ring-scan.ts';
@@ -47,8 +52,8 @@ const contendedRetryMs = 80;
 export interface RingReaderOptions {
   /** True for reads that are part of an admitted command, which could deadlock in the throttle. */
   readonly isNested: boolean;
-  /** Runs a strict write as part of a read that was admitted already. */
-  update(recordKey: RecordKey, update: Update): MaybePromise<unknown>;
+  /** Runs `emptyUpdate` as part of a read that was admitted already. */
+  writeNothing(recordKey: RecordKey, r: number, strict: boolean | undefined): MaybePromise<unknown>;
   /**
    * In Redis Cluster mode, restricts scans and counts to this node's slots. Otherwise they cover
    * the ring.
@@ -82,19 +87,43 @@ export class RingReader implements KeyspaceReader, GroupReader {
     counts.reads += 1;
     const recordKey = locator.locate(db, key);
     const r = options?.r ?? this.quorum(db).r;
-    if (usesOrderedCommit(this.#deps, db, options?.strict, r))
-      return this.#readStrictly(recordKey, r);
-    return this.#run(recordKey, () => this.#reads.read(recordKey, r, options?.strict));
+    const strict = options?.strict;
+    return this.#run(recordKey, () => {
+      const deps = this.#deps;
+      const read = andThen(this.#reads.read(recordKey, r, strict), (value) =>
+        hasExpired(deps, value) ? this.#confirmExpiry(recordKey, r, strict, value) : value,
+      );
+      if (options?.sloppy !== true) return read;
+      return withSloppyFallback(deps, recordKey, r, read, (record) =>
+        visibleOnceResolved(record, deps.system.clock.wallMs()),
+      );
+    });
   }
 
-  #readStrictly(recordKey: RecordKey, r: number): MaybePromise<VisibleValue | undefined> {
-    return this.#run(recordKey, () =>
-      readStrictly(
-        this.#deps,
-        () => this.#reads.readRecord(recordKey, r, true),
-        () => this.#options.update(recordKey, emptyUpdate),
-      ),
-    );
+  async #confirmExpiry(
+    recordKey: RecordKey,
+    r: number,
+    strict: boolean | undefined,
+    expired: VisibleValue | undefined,
+  ): Promise<VisibleValue | undefined> {
+    const [value] = await confirmExpiries<never>(this.#deps, [expired], {
+      fence: () => this.#fence(recordKey, r, strict),
+      readAgain: async () => [await this.#reads.read(recordKey, r, strict)],
+    });
+    return value;
+  }
+
+  #fence(
+    recordKey: RecordKey,
+    r: number,
+    strict: boolean | undefined,
+  ): PromiseLike<unknown> | undefined {
+    const deps = this.#deps;
+    if (!isFenceable(deps, recordKey.db, strict, r, undefined)) return undefined;
+    if (!countsOnlyOwners(deps, recordKey, strict, r)) return undefined;
+    const fenced = new Deferred<unknown>();
+    fenced.resolveWith(() => this.#options.writeNothing(recordKey, r, strict));
+    return fenced;
   }
 
   readRecord(db: number, key: Buffer, options?: ReadOptions): MaybePromise<Record | undefined> {
@@ -112,7 +141,11 @@ export class RingReader implements KeyspaceReader, GroupReader {
       return ring.isOwner(recordKey.slot) ? replica.readRecord(recordKey) : undefined;
     }
     const r = options?.r ?? this.quorum(db).r;
-    return this.#run(recordKey, () => this.#reads.readRecord(recordKey, r, options?.strict));
+    return this.#run(recordKey, () => {
+      const read = this.#reads.readRecord(recordKey, r, options?.strict);
+      if (options?.sloppy !== true) return read;
+      return withSloppyFallback(this.#deps, recordKey, r, read, (record) => record);
+    });
   }
 
   isAvailableGroup(db: number, keys: readonly Buffer[], quorums: QuorumOverrides): boolean {
@@ -132,6 +165,15 @@ export class RingReader implements KeyspaceReader, GroupReader {
     return 2 * Math.min(r, w) > owners.length && ring.countWritable(owners) >= Math.max(r, w);
   }
 
+  areFenced(db: number, keys: readonly Buffer[], quorums: QuorumOverrides): boolean {
+    const { ring } = this.#deps;
+    const defaults = this.quorum(db);
+    const { r = defaults.r, w = defaults.w } = quorums;
+    if (!isFenceable(this.#deps, db, false, r, w)) return false;
+    const isUp = (member: number): boolean => ring.acceptsWrites(member);
+    return keys.every((key) => isQuorum(ring.ownerSets(slotOf(key)), isUp, Math.max(r, w)));
+  }
+
   readGroup(
     db: number,
     keys: readonly Buffer[],
@@ -139,11 +181,18 @@ export class RingReader implements KeyspaceReader, GroupReader {
     strict?: boolean,
   ): MaybePromise<AtomicReadResult> {
     const { counts, locator } = this.#deps;
-    // Only a transaction sees the open proposals of all the keys.
-    if (usesOrderedCommit(this.#deps, db, strict, r)) return 'contended';
     counts.reads += keys.length;
     const recordKeys = keys.map((key) => locator.locate(db, key));
-    return this.#atomicReads.read(recordKeys, r ?? this.quorum(db).r);
+    const needed = r ?? this.quorum(db).r;
+    const read = (): MaybePromise<AtomicReadResult> => this.#atomicReads.read(recordKeys, needed);
+    return andThen(read(), (values): MaybePromise<AtomicReadResult> => {
+      if (typeof values === 'string' || !values.some((value) => hasExpired(this.#deps, value)))
+        return values;
+      return confirmExpiries<Exclude<AtomicReadResult, KeyValues>>(this.#deps, values, {
+        fence: (at) => this.#fence(recordKeys[at] as RecordKey, needed, strict),
+        readAgain: read,
+      });
+    });
   }
 
   raceGroupRead<T>(

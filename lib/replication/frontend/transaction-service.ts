@@ -8,6 +8,7 @@ import type { InFlight } from '../../cluster/leadership/in-flight.ts';
 import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import type { PeerId } from '../../cluster/transport/transport.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
+import { distinctSlots } from '../../storage/records/record-key.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import { HiddenKeys, type HiddenKeysDeps } from '../locks/hidden-keys.ts';
 import type { LeaseGrantor } from '../locks/lease-grantor.ts';
@@ -19,17 +20,21 @@ import {
   decodeLeaseRequest,
   encodeLeaseResponse,
 } from '../locks/lease-messages.ts';
+import type { Consensus } from '../ordered/consensus.ts';
 import { decodePopAcks, decodeRelayedPopAcks, readPop } from '../pops/pop-messages.ts';
 import type { UnackedPops } from '../pops/unacked-pops.ts';
 import type { LeadershipView, PeerCallDeps } from '../quorum/deps.ts';
+import type { UnfencedWrites } from '../quorum/unfenced-writes.ts';
 
 interface TransactionServiceDeps extends PeerCallDeps, Pick<HiddenKeysDeps, 'unreplicated'> {
   readonly replica: Replica;
   readonly leadership: LeadershipView;
   readonly inFlight: InFlight;
+  readonly unfenced: UnfencedWrites;
 }
 
 export interface SharedTransactionState {
+  readonly consensus: Pick<Consensus, 'yieldSlots'>;
   readonly grantor: LeaseGrantor;
   readonly unackedPops: UnackedPops;
 }
@@ -54,13 +59,14 @@ export class TransactionService {
       // already leased.
       this.#requireGranting();
       this.#refuseFirstOwner(from, recordKeys);
-      return this.#respond(this.#grantor.grant(from, leaseId, recordKeys), recordKeys);
+      return this.#respond(from, this.#grantor.grant(from, leaseId, recordKeys), recordKeys);
     });
     transport.handle(peerKinds.extendLease, ({ from, body }) => {
       const { leaseId, recordKeys, isHeld } = decodeLeaseExtension(body);
       this.#requireGranting();
       this.#refuseFirstOwner(from, recordKeys);
       return this.#respond(
+        from,
         this.#grantor.grantIfFree(from, leaseId, recordKeys, isHeld),
         recordKeys,
       );
@@ -113,14 +119,20 @@ export class TransactionService {
 
   /** Also waits for pending commits, because the holder's read sees only committed data. */
   async #respond(
+    holder: PeerId,
     granted: MaybePromise<LeaseGrant>,
     recordKeys: readonly RecordKey[],
   ): Promise<Buffer> {
-    const grant = await granted;
+    const { replica, ring, unfenced } = this.#deps;
+    const { waitedMs, extraMs } = await granted;
     // Leadership may have moved during the wait.
     this.#requireGranting();
-    await this.#deps.replica.staging.settled(recordKeys);
-    return encodeLeaseResponse(grant);
+    await replica.staging.settled(recordKeys);
+    const slots = distinctSlots(recordKeys);
+    this.#resources.consensus.yieldSlots(slots);
+    const hasUnfencedWrites =
+      unfenced.unknownTo(ring.numberOf(holder) ?? ring.self, slots).length > 0;
+    return encodeLeaseResponse({ waitedMs, extraMs, hasUnfencedWrites });
   }
 
   #handlePops(): void {
@@ -141,6 +153,13 @@ export class TransactionService {
   }
 
   peerDown(member: PeerId): void {
+    const number = this.#deps.ring.numberOf(member);
+    if (number !== undefined) this.peerSilent(number);
     this.#grantor.peerDown(member);
+  }
+
+  peerSilent(member: number): void {
+    const { ring } = this.#deps;
+    if (ring.supports(member, 'version-0.4')) this.#grantor.reclaimFenced(ring.idOf(member));
   }
 }

@@ -10,6 +10,7 @@ import type { PeerId, Transport } from '../../cluster/transport/transport.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import { distinctSlots } from '../../storage/records/record-key.ts';
 import type { LeaseGrant } from './lease-messages.ts';
+import { isFencedLease } from './lease-messages.ts';
 import type { TimeLimit } from './leases.ts';
 import { leaseMs, reclaimMs } from './leases.ts';
 import type { LockTable } from './lock-table.ts';
@@ -23,7 +24,7 @@ interface LeaseGrantorDeps extends TimeLimit {
 /** Work that the grantor does for the holder. */
 export interface LeaseUse {
   /** Called when the lease ends. The slots stay locked until it has finished. */
-  end(mayBeCommitted: boolean): MaybePromise<void>;
+  end(mayBeCommitted: boolean, isAbandoned: boolean): MaybePromise<void>;
 }
 
 export interface GrantedLease {
@@ -36,6 +37,9 @@ interface LeaseState extends GrantedLease {
   /** Resolves when the lease ends, with false if the holder has committed none of this node's rows. */
   readonly ended: Deferred<boolean>;
   readonly extraMs: number;
+  readonly isFenced: boolean;
+  /** True if the holder has failed, so that no commit is expected from it. */
+  isAbandoned: boolean;
   /** Reclaims the lease when it expires. Undefined until the lease is granted. */
   timer: Timer | undefined;
   /** The time after which the holder can no longer execute, unless it renews the lease. */
@@ -68,6 +72,8 @@ export class LeaseGrantor {
       use: undefined,
       ended: new Deferred(),
       extraMs: estimateWorkMs(recordKeys.length),
+      isFenced: isFencedLease(leaseId),
+      isAbandoned: false,
       timer: undefined,
       useEndsAtMs: askedAtMs,
     };
@@ -83,7 +89,11 @@ export class LeaseGrantor {
     const end = (mayBeCommitted: unknown): void => {
       lease.timer?.cancel();
       this.#granted.delete(name);
-      runWithCallbacks(() => lease.use?.end(mayBeCommitted !== false), unlock, unlock);
+      runWithCallbacks(
+        () => lease.use?.end(mayBeCommitted !== false, lease.isAbandoned),
+        unlock,
+        unlock,
+      );
     };
     lease.ended.listen(end, end);
     const nowMs = clock.monotonicMs();
@@ -152,6 +162,15 @@ export class LeaseGrantor {
       lease.timer?.cancel();
       if (leftMs <= 0) lease.ended.resolve(true);
       else lease.timer = timers.after(leftMs, () => lease.ended.resolve(true));
+    }
+  }
+
+  /** Reclaims a member's fenced leases at once. If it still commits, ballots decide (rule: fencing). */
+  reclaimFenced(member: PeerId): void {
+    for (const [name, lease] of this.#granted) {
+      if (!lease.isFenced || !name.startsWith(`${member}:`)) continue;
+      lease.isAbandoned = true;
+      lease.ended.resolve(true);
     }
   }
 

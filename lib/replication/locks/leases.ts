@@ -13,7 +13,7 @@ import { NotCoordinator, RedisError } from '../../base/errors.ts';
 import type { Deferred, MaybePromise } from '../../base/maybe-promise.ts';
 import { noop } from '../../base/maybe-promise.ts';
 import { peerKinds } from '../../cluster/transport/peer-messages.ts';
-import { PeerError } from '../../cluster/transport/transport.ts';
+import { isRefusedWith, PeerError } from '../../cluster/transport/transport.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import { distinctSlots } from '../../storage/records/record-key.ts';
 import type { StagedRow } from '../../storage/replica/record-store.ts';
@@ -22,6 +22,7 @@ import type { LeadershipView, OperationSettings, PeerCallDeps } from '../quorum/
 import type { Coordinators } from '../quorum/routes.ts';
 import { ownerRoutes } from '../quorum/routes.ts';
 import {
+  createLeaseId,
   decodeLeaseResponse,
   encodeLeaseExtension,
   encodeLeaseId,
@@ -91,6 +92,8 @@ export class LeaseClient {
 export class Lease {
   /** Identifies the lease to its grantors. 0 if this node coordinates all the keys. */
   id = 0;
+  /** See `LeaseResponse`. */
+  hasUnfencedWrites = false;
   readonly #deps: LeaseDeps;
   readonly #locks: LockTable;
   readonly #coordinators: Coordinators;
@@ -207,7 +210,8 @@ export class Lease {
         ownerRoutes(this.#deps, recordKey)[0] ??
         ring.self;
       this.#grantors.set(recordKey.slot, grantor);
-      if (grantor !== ring.self) this.id ||= system.random.u48() || 1;
+      if (grantor !== ring.self)
+        this.id ||= createLeaseId(system.random.u48(), this.#coordinators.areFenced);
       const keys = byGrantor.get(grantor);
       if (keys === undefined) byGrantor.set(grantor, [recordKey]);
       else keys.push(recordKey);
@@ -222,7 +226,8 @@ export class Lease {
     try {
       const call = transport.call(ring.idOf(grantor), kind, body, settings().timeoutMs);
       const answer = this.#coordinators.watch(grantor, call);
-      const { waitedMs, extraMs } = await answer.then(decodeLeaseResponse);
+      const { waitedMs, extraMs, hasUnfencedWrites } = await answer.then(decodeLeaseResponse);
+      this.hasUnfencedWrites ||= hasUnfencedWrites;
       if (this.#terms.has(grantor) || this.#users === 0) return;
       // Renewals begin at once, because the next grantor may keep this node waiting.
       if (this.#terms.size === 0) this.#startRenewing();
@@ -230,6 +235,8 @@ export class Lease {
       this.#terms.set(grantor, { durationMs, endAtMs: askedAtMs + waitedMs + durationMs });
     } catch (error) {
       if (!(error instanceof PeerError)) throw error;
+      if (kind === peerKinds.acquireLease && isRefusedWith(error, 'unavailable'))
+        this.#coordinators.avoid(grantor);
       throw new RedisError(
         `CLUSTERDOWN failed to acquire a key lease from ${ring.nameOf(grantor)}: ${error.message}`,
       );

@@ -30,8 +30,43 @@ export function keyLockId(hash32: number): number {
   return slotCount + (hash32 >>> 3);
 }
 
+/** A map from lock to holder. Every fenced write locks a slot, so slots are looked up in an array. */
+class LockHolders {
+  size = 0;
+  #bySlot: (LockRequest | undefined)[] | undefined;
+  readonly #byKey = new TransientMap<number, LockRequest>();
+
+  get(id: number): LockRequest | undefined {
+    return id < slotCount ? this.#bySlot?.[id] : this.#byKey.get(id);
+  }
+
+  has(id: number): boolean {
+    return this.get(id) !== undefined;
+  }
+
+  set(id: number, holder: LockRequest): void {
+    if (!this.has(id)) this.size += 1;
+    if (id >= slotCount) this.#byKey.set(id, holder);
+    else {
+      this.#bySlot ??= new Array(slotCount).fill(undefined);
+      this.#bySlot[id] = holder;
+    }
+  }
+
+  delete(id: number): void {
+    if (this.has(id)) this.size -= 1;
+    if (id >= slotCount) this.#byKey.delete(id);
+    else if (this.#bySlot !== undefined) this.#bySlot[id] = undefined;
+  }
+
+  keys(): readonly number[] {
+    const slots = this.size > this.#byKey.size ? [...(this.#bySlot?.keys() ?? [])] : [];
+    return [...slots.filter((slot) => this.has(slot)), ...this.#byKey.keys()];
+  }
+}
+
 export class LockTable {
-  readonly #holders = new TransientMap<number, LockRequest>();
+  readonly #holders = new LockHolders();
   readonly #queues = new TransientMap<number, LockQueue>();
   readonly #granted = new Fifo<LockRequest>();
   #isNotifying = false;
@@ -46,7 +81,8 @@ export class LockTable {
   }
 
   areFree(lockIds: readonly number[]): boolean {
-    return !lockIds.some((id) => this.#holders.has(id));
+    for (const id of lockIds) if (this.#holders.has(id)) return false;
+    return true;
   }
 
   holderOf(lockId: number): LockRequest | undefined {

@@ -21,6 +21,8 @@ export interface ReadOptions {
   readonly r?: number | undefined;
   /** Overrides `quorum-strict`. */
   readonly strict?: boolean | undefined;
+  /** Read the remaining owners if fewer than R are reachable. */
+  readonly sloppy?: boolean;
   /** Read only the local replica. */
   readonly local?: boolean;
   /**
@@ -29,7 +31,7 @@ export interface ReadOptions {
   readonly borrows?: boolean;
 }
 
-export type PlainReadOptions = Pick<ReadOptions, 'r' | 'strict' | 'borrows'>;
+export type PlainReadOptions = Pick<ReadOptions, 'r' | 'strict' | 'sloppy' | 'borrows'>;
 
 export interface WriteOptions {
   /** The write quorum. Defaults to the node's W. */
@@ -145,7 +147,9 @@ export interface QuorumOverrides {
 export interface GroupReader {
   /** True if the keys are in one group, and R and W are majorities that its owners can provide. */
   isAvailableGroup(db: number, keys: readonly Buffer[], quorums: QuorumOverrides): boolean;
-  /** Reads keys of one group atomically, without locks. */
+  /** True if a transaction on the keys would be fenced now, whichever nodes own them. */
+  areFenced(db: number, keys: readonly Buffer[], quorums: QuorumOverrides): boolean;
+  /** Reads keys of one group, or fenced keys, atomically, without locks. */
   readGroup(
     db: number,
     keys: readonly Buffer[],

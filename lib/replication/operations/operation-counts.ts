@@ -10,6 +10,8 @@ export class OperationCounts {
    */
   readFailures = 0;
   writeFailures = 0;
+  /** Reads that this node answered from fewer than R owners. */
+  readsSloppy = 0;
   /** Writes that failed but may have been applied. */
   writesUncertain = 0;
   /** Writes that reached W only by counting a hint. */
@@ -76,6 +78,7 @@ export class OperationCounts {
     this.reads = 0;
     this.writes = 0;
     this.readFailures = 0;
+    this.readsSloppy = 0;
     this.writeFailures = 0;
     this.writesUncertain = 0;
     this.writesSloppy = 0;

@@ -6,6 +6,8 @@ export interface FailureSettings {
   readonly strict: boolean;
   /** `sloppy-increments`: increments may execute without a read quorum. */
   readonly sloppyIncrements: boolean;
+  /** `sloppy-reads`: reads may be answered by fewer than R owners. */
+  readonly sloppyReads: boolean;
 }
 
 export interface Quorum extends FailureSettings {
@@ -27,7 +29,8 @@ export interface Quorum extends FailureSettings {
  *   anywhere  also on a fallback, because it only adds
  */
 const sloppyScopes = ['nowhere', 'owner', 'anywhere'] as const;
-export type SloppyScope = (typeof sloppyScopes)[number];
+/** `read` is for a request that writes nothing, and that any intact owner may answer. */
+export type SloppyScope = (typeof sloppyScopes)[number] | 'read';
 
 /** Equal policies are the same object. */
 export interface QuorumPolicy {
@@ -44,14 +47,18 @@ const policies: readonly QuorumPolicy[] = [undefined, true, false].flatMap((stri
   sloppyScopes.map((sloppy, column) => ({ strict, sloppy, code: 3 * row + column })),
 );
 
+/** The client's node has ruled out strict mode. Version 0.3.0 does not know this code. */
+const sloppyReadPolicy: QuorumPolicy = { strict: false, sloppy: 'read', code: policies.length };
+
 export function quorumPolicy(strict: boolean | undefined, sloppy: SloppyScope): QuorumPolicy {
+  if (sloppy === 'read') return strict ? quorumPolicy(true, 'nowhere') : sloppyReadPolicy;
   const row = strict === undefined ? 0 : strict ? 1 : 2;
   const column = sloppy === 'nowhere' ? 0 : sloppy === 'owner' ? 1 : 2;
   return policies[3 * row + column] as QuorumPolicy;
 }
 
 export function quorumPolicyOfCode(code: number): QuorumPolicy | undefined {
-  return policies[code];
+  return code === sloppyReadPolicy.code ? sloppyReadPolicy : policies[code];
 }
 
 export const defaultPolicy: QuorumPolicy = quorumPolicy(undefined, 'nowhere');
@@ -66,19 +73,4 @@ export function isStrict(
   db: number,
 ): boolean {
   return strict ?? settings().quorum(db).strict;
-}
-
-/** True for a strict request whose quorums are majorities of several owners. */
-export function usesOrderedCommit(
-  deps: {
-    readonly settings: () => { quorum(db: number): Quorum };
-  },
-  db: number,
-  strict: boolean | undefined,
-  r?: number,
-  w?: number,
-): boolean {
-  const quorum = deps.settings().quorum(db);
-  if (!(strict ?? quorum.strict) || quorum.n < 2) return false;
-  return 2 * Math.min(r ?? quorum.r, w ?? quorum.w) > quorum.n;
 }

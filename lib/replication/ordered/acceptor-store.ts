@@ -62,6 +62,8 @@ export class AcceptorStore implements AcceptorLog {
   /** The row key of each proposal, by its id. */
   readonly #keys = new Map<number, Buffer>();
   readonly #freeKeys: Buffer[] = [];
+  /** Rows of dropped proposals. The next proposal overwrites or deletes them, which saves an append. */
+  readonly #obsoleteKeys: Buffer[] = [];
   #nextRow = firstProposalRow;
   /** The rows of accepted ballots that must be written with the next proposal. */
   readonly #unsaved = new Set<number>();
@@ -123,10 +125,15 @@ export class AcceptorStore implements AcceptorLog {
 
   add(proposals: readonly Proposal[], changedSlots: readonly number[]): Deferred<void> {
     const changes = proposals.map((proposal) => {
-      const key = this.#keys.get(proposal.id) ?? this.#freeKeys.pop() ?? keyOf(this.#nextRow++);
+      const key =
+        this.#keys.get(proposal.id) ??
+        this.#obsoleteKeys.pop() ??
+        this.#freeKeys.pop() ??
+        keyOf(this.#nextRow++);
       this.#keys.set(proposal.id, key);
       return this.#encode(key, writeProposal(newRow(proposalBytes(proposal)), proposal));
     });
+    this.deleteObsolete();
     for (const slot of changedSlots) this.#unsaved.add(1 + Math.floor(slot / slotsPerRow));
     if (this.#unsaved.size === 0) return this.#store.write(changes);
     const numbers = [...this.#unsaved];
@@ -145,8 +152,15 @@ export class AcceptorStore implements AcceptorLog {
     const key = this.#keys.get(id);
     if (key === undefined) return;
     this.#keys.delete(id);
-    this.#freeKeys.push(key);
-    this.#store.writeFor(ignoreOutcome, [{ key, row: undefined, previous: undefined }], []);
+    this.#obsoleteKeys.push(key);
+  }
+
+  /** Must follow `remove` before long. */
+  deleteObsolete(): void {
+    for (let key = this.#obsoleteKeys.pop(); key !== undefined; key = this.#obsoleteKeys.pop()) {
+      this.#freeKeys.push(key);
+      this.#store.writeFor(ignoreOutcome, [{ key, row: undefined, previous: undefined }], []);
+    }
   }
 
   #encodeRanks(number: number): StoreChange {

@@ -3,7 +3,7 @@
 import { pooledCopy } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
-import { andThen, Deferred, noop, runWithCallbacks } from '../../base/maybe-promise.ts';
+import { andThen, Deferred, isPromise, noop, runWithCallbacks } from '../../base/maybe-promise.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import type { Timer } from '../../base/runtime/interfaces.ts';
 import { sleepFor } from '../../base/runtime/interfaces.ts';
@@ -13,13 +13,16 @@ import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import { PeerError } from '../../cluster/transport/transport.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import { hasSpaceFor } from '../../storage/replica/growth.ts';
+import type { Replica } from '../../storage/replica/replica.ts';
 import { timeoutForSize, transferMs } from '../messaging/deadlines.ts';
 import { callMember } from '../messaging/outbox.ts';
 import type { DamageTracker } from '../quorum/damage-tracker.ts';
-import type { PeerCallDeps, SlotHashes } from '../quorum/deps.ts';
+import type { PeerCallDeps, SlotHashes, TermsView } from '../quorum/deps.ts';
+import type { PendingCommits } from '../quorum/pending-commits.ts';
+import type { UnfencedWrites } from '../quorum/unfenced-writes.ts';
 import type { UnreplicatedTransactions } from '../quorum/unreplicated-transactions.ts';
 import type { AcceptorDeps } from './acceptor.ts';
-import { Acceptor } from './acceptor.ts';
+import { Acceptor, claimOf } from './acceptor.ts';
 import type { AcceptorStore } from './acceptor-store.ts';
 import { isQuorum } from './election-core.ts';
 import type { Failover } from './failover.ts';
@@ -29,14 +32,17 @@ import {
   decodeOrderedResponse,
   encodeOrderedMessage,
   encodeOrderedResponse,
+  type OrderedMessage,
+  type OrderedResponse,
 } from './ordered-messages.ts';
 import { Proposer } from './proposer.ts';
 import type { CallResult } from './round.ts';
+import { SlotHoldings } from './slot-holdings.ts';
 import { Voters } from './voters.ts';
 
 /**
- * Maximum delay before settled proposal IDs are sent, so that they can piggyback on another
- * message.
+ * Settled proposal IDs wait for between one and two times this long, so that they can piggyback on
+ * another message.
  */
 const settleDelayMs = 20;
 const sweepPeriodMs = 100;
@@ -48,7 +54,11 @@ export interface ConsensusDeps extends PeerCallDeps {
   readonly background: AdmissionController;
   readonly catchUp: (member: number) => MaybePromise<void>;
   readonly damage: DamageTracker;
-  readonly failover: Pick<Failover, 'isResponsive'>;
+  readonly failover: Pick<Failover, 'isResponsive' | 'onSilent'>;
+  readonly pendingCommits: Pick<PendingCommits, 'failures'>;
+  readonly replica: Pick<Replica, 'actors'>;
+  readonly terms: TermsView;
+  readonly unfenced: UnfencedWrites;
   readonly store: Pick<Store, 'space'>;
   readonly trees: SlotHashes;
   readonly unreplicated: UnreplicatedTransactions;
@@ -57,6 +67,7 @@ export interface ConsensusDeps extends PeerCallDeps {
 export class Consensus {
   readonly acceptor: Acceptor;
   readonly proposer: Proposer;
+  readonly holdings: SlotHoldings;
   readonly voters: Voters;
   /**
    * Callbacks that apply this node's in-flight proposals from their staged rows, by proposal ID.
@@ -65,6 +76,10 @@ export class Consensus {
   readonly #deps: ConsensusDeps;
   /** The ids that have yet to be sent to each member. */
   readonly #settled = new Map<number, number[]>();
+  /** The members whose ids were waiting already when the timer last fired. */
+  readonly #overdue: boolean[] = [];
+  /** When each member last answered. */
+  readonly #heardAtMs: number[] = [];
   #settleTimer: Timer | undefined;
   #sweepTimer: Timer | undefined;
   #isSweeping = false;
@@ -72,7 +87,17 @@ export class Consensus {
   #topology: Topology | undefined;
 
   constructor(deps: ConsensusDeps, apply: AcceptorDeps['apply']) {
-    const { acceptorStore, damage, ring, system, trees, unreplicated } = deps;
+    const {
+      acceptorStore,
+      damage,
+      pendingCommits,
+      replica,
+      ring,
+      system,
+      terms,
+      trees,
+      unreplicated,
+    } = deps;
     const layout = (): number => ring.version;
     this.#deps = deps;
     this.voters = new Voters(ring);
@@ -96,14 +121,27 @@ export class Consensus {
       layout,
       votersOf: this.voters.of,
       canRecoverSeparately: () => ring.allSupport('version-0.4'),
+      hasQuorum: (slots) => this.hasQuorum(slots),
+      nearest: (members, asked) => ring.nearest(members, asked),
       call: (member, request) => this.#call(member, request),
       settle: (member, id) => this.#settle(member, id),
+    });
+    this.holdings = new SlotHoldings({
+      clock: system.clock,
+      proposer: this.proposer,
+      votersOf: this.voters.of,
+      generation: () =>
+        ring.changes +
+        terms.changes +
+        damage.count +
+        pendingCommits.failures +
+        replica.actors.renewals,
     });
   }
 
   /** `requireService` throws if this node must not provide the service to its peers. */
   start(topology: Topology, requireService: (service: 'read' | 'keep') => void): void {
-    const { ring, store, transport } = this.#deps;
+    const { failover, ring, store, transport } = this.#deps;
     transport.handle(peerKinds.consensus, ({ from, body, ageMs }) => {
       const message = decodeOrderedMessage(pooledCopy(body));
       const { op } = message.request;
@@ -111,12 +149,12 @@ export class Consensus {
       const isLogged = op === 'accept' || op === 'recover';
       if (isLogged && (store.space.isFull || !hasSpaceFor(store.space, 2 * body.length)))
         throw new StoreError('full');
-      this.#scheduleSweep();
       return andThen(
-        this.acceptor.handle(message, ring.numberOf(from) ?? -1, ageMs),
+        this.#handle(message, ring.numberOf(from) ?? -1, ageMs),
         encodeOrderedResponse,
       );
     });
+    failover.onSilent(() => this.#topology && this.#sweep(topology));
     topology.oldestOpenLayout = () => this.#oldestOpenLayout();
     this.#topology = topology;
     if (this.acceptor.held.size > 0) this.#scheduleSweep();
@@ -126,6 +164,7 @@ export class Consensus {
     this.#topology = undefined;
     this.#sweepTimer?.cancel();
     this.flushSettled();
+    this.#deps.acceptorStore.deleteObsolete();
   }
 
   /** True if enough owners of each slot are up for an ordered commit. */
@@ -133,6 +172,24 @@ export class Consensus {
     for (const slot of slots)
       if (!isQuorum(this.voters.of(slot), this.#acceptsWrites, w)) return false;
     return true;
+  }
+
+  hasMajority(slot: number): boolean {
+    return isQuorum(this.voters.of(slot), this.#acceptsWrites);
+  }
+
+  /** True if a majority of each slot's owners has answered within this time. */
+  hasHeardMajority(slots: readonly number[], withinMs: number): boolean {
+    const { ring, system } = this.#deps;
+    const sinceMs = system.clock.monotonicMs() - withinMs;
+    const isHeard = (member: number): boolean =>
+      member === ring.self || (this.#heardAtMs[member] ?? 0) > sinceMs;
+    return isQuorum(this.proposer.votersOf(slots), isHeard);
+  }
+
+  /** Prepares for another node's election on these slots. */
+  yieldSlots(slots: readonly number[]): void {
+    if (slots.some((slot) => this.holdings.ballotOf(slot) !== 0)) this.flushSettled();
   }
 
   readonly #acceptsWrites = (member: number): boolean => this.#deps.ring.acceptsWrites(member);
@@ -148,27 +205,64 @@ export class Consensus {
   };
 
   #settle(member: number, id: number): void {
+    const { ring, system } = this.#deps;
+    if (member === ring.self) {
+      this.acceptor.settle(id);
+      return;
+    }
     const ids = this.#settled.get(member);
     if (ids === undefined) this.#settled.set(member, [id]);
     else ids.push(id);
-    this.#settleTimer ??= this.#deps.system.timers.after(settleDelayMs, this.flushSettled);
+    this.#settleTimer ??= system.timers.after(settleDelayMs, this.#flushOverdue);
+  }
+
+  readonly #flushOverdue = (): void => {
+    for (const member of [...this.#settled.keys()]) {
+      if (this.#overdue[member]) this.#call(member, { op: 'settle' });
+      else this.#overdue[member] = true;
+    }
+    const { timers } = this.#deps.system;
+    this.#settleTimer =
+      this.#settled.size === 0 ? undefined : timers.after(settleDelayMs, this.#flushOverdue);
+  };
+
+  /** Also reports the direct commits that the sender may lack (rule: complete coordinator). */
+  #handle(message: OrderedMessage, from: number, ageMs: number): MaybePromise<OrderedResponse> {
+    const { ring, unfenced } = this.#deps;
+    const { request } = message;
+    this.#scheduleSweep();
+    const response = this.acceptor.handle(message, from, ageMs);
+    if (request.op === 'prepare' && (isPromise(response) || response.status === 'vote'))
+      unfenced.clear(request.claim.slots);
+    if (from === ring.self || (request.op !== 'accept' && request.op !== 'confirm'))
+      return response;
+    const unfencedSlots = unfenced.unknownTo(from, claimOf(request).slots);
+    if (unfencedSlots.length === 0) return response;
+    return andThen(
+      response,
+      (plain): OrderedResponse => (plain.status === 'ok' ? { status: 'ok', unfencedSlots } : plain),
+    );
   }
 
   #call(member: number, request: OrderedRequest): Deferred<CallResult> {
     const deps = this.#deps;
     const message = { settled: this.#settled.get(member) ?? [], request };
-    this.#settled.delete(member);
     if (member === deps.ring.self) {
-      this.#scheduleSweep();
       const response = new Deferred<CallResult>();
-      response.resolveWith(() => this.acceptor.handle(message, member, 0));
+      response.resolveWith(() => this.#handle(message, member, 0));
       return response.then(undefined, toCallResult);
     }
+    this.#settled.delete(member);
+    this.#overdue[member] = false;
     const body = encodeOrderedMessage(message);
     const sentAtMs = deps.system.clock.monotonicMs();
     const decode = (bytes: Buffer): CallResult => {
       const response = decodeOrderedResponse(pooledCopy(bytes));
-      deps.background.observe(deps.system.clock.monotonicMs() - sentAtMs);
+      const nowMs = deps.system.clock.monotonicMs();
+      this.#heardAtMs[member] = nowMs;
+      deps.background.observe(nowMs - sentAtMs);
+      if (response.status === 'ok' && response.unfencedSlots !== undefined)
+        this.holdings.markIncomplete(response.unfencedSlots);
       if (response.status === 'other-layout')
         runWithCallbacks(() => deps.catchUp(member), noop, noop);
       return response;
@@ -193,6 +287,7 @@ export class Consensus {
       this.#sweepTimer = undefined;
       if (this.acceptor.held.size > 0) this.#scheduleSweep();
       this.#sweep(topology);
+      this.#deps.acceptorStore.deleteObsolete();
     });
   }
 

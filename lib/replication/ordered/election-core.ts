@@ -9,11 +9,12 @@ export type OwnerSets = readonly (readonly number[])[];
 
 /** True if, in each set, a majority and at least `w` members satisfy `counts`. */
 export function isQuorum(sets: OwnerSets, counts: (member: number) => boolean, w = 0): boolean {
-  return sets.every((owners) => {
+  for (const owners of sets) {
     let count = 0;
     for (const owner of owners) if (counts(owner)) count += 1;
-    return count >= Math.max(majorityOf(owners.length), Math.min(w, owners.length));
-  });
+    if (count < Math.max(majorityOf(owners.length), Math.min(w, owners.length))) return false;
+  }
+  return true;
 }
 
 export interface ElectionResult {

@@ -11,6 +11,7 @@
 
 import { Deferred, noop } from '../../base/maybe-promise.ts';
 import { TransientMap } from '../../base/transient-map.ts';
+import { majorityOf } from '../../cluster/membership/paxos.ts';
 import type { PeerHealth } from '../../cluster/membership/peer-health.ts';
 import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import { PeerError } from '../../cluster/transport/transport.ts';
@@ -27,10 +28,11 @@ interface Witness {
 }
 
 export interface FailoverDeps extends PeerCallDeps {
-  readonly health: Pick<PeerHealth, 'isSilent' | 'onSilent'>;
+  readonly health: Pick<PeerHealth, 'isSilent' | 'isSteady' | 'maySeemSilent' | 'onSilent'>;
 }
 
 export class Failover implements Coordinators {
+  readonly areFenced = true;
   readonly #deps: FailoverDeps;
   readonly #avoided = new Set<number>();
   /** Cached reachability reports, keyed by the reporting member and its target. */
@@ -50,9 +52,44 @@ export class Failover implements Coordinators {
     });
   }
 
+  onSilent(listener: (member: number) => void): void {
+    this.#deps.health.onSilent(listener);
+  }
+
   isResponsive(member: number): boolean {
     const { health, ring } = this.#deps;
-    return ring.acceptsWrites(member) && !health.isSilent(member) && !this.#avoided.has(member);
+    return (
+      ring.acceptsWrites(member) &&
+      !health.isSilent(member) &&
+      (this.#avoided.size === 0 || !this.#avoided.has(member))
+    );
+  }
+
+  /** A request that is sent while most owners are silent would probably end with an unknown outcome. */
+  isInDoubt(slot: number): boolean {
+    const { health, ring } = this.#deps;
+    const owners = ring.ownersOf(slot);
+    let silent = 0;
+    for (const owner of owners) if (health.isSilent(owner) && !ring.isDown(owner)) silent += 1;
+    if (silent === 0) return false;
+    const spare = ring.countUp(owners) - majorityOf(owners.length);
+    return spare >= 0 && silent > spare;
+  }
+
+  /** True if nothing suggests that another owner has taken the slot over from this node. */
+  isUncontested(slot: number, nowMs: number): boolean {
+    const { health, ring } = this.#deps;
+    for (const owner of ring.coordinatorsOf(slot))
+      if (owner !== ring.self && !health.isSteady(owner, nowMs)) return false;
+    return this.#avoided.size === 0;
+  }
+
+  /**
+   * True if the sender of a request may have given up on this node. The age of a request counts from
+   * the last reply that its sender had received, so it includes the silence.
+   */
+  mayBeAbandoned(ageMs: number): boolean {
+    return this.#deps.health.maySeemSilent(ageMs);
   }
 
   /** Bypasses a member that responds, but cannot commit. */

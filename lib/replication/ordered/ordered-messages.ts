@@ -12,6 +12,7 @@
  *   proposal   id u48 | claim | list of hidden slots | length-prefixed payload (payload.ts)
  *
  *   response   u8 status | details
+ *     ok         optional list of slots with direct commits that the sender may lack
  *     preempted  floor u48 | list of promised ballots u48, one for each slot
  *     vote       u8 hasHashes | u8 mayHaveLost | varint memoryMs
  *                | list of (varint layout | ballot u48 | hash (8) | varint quietMs), one for each slot
@@ -89,7 +90,8 @@ export interface Vote {
 export type OrderedResponse =
   | Vote
   | { readonly status: 'preempted'; readonly floor: number; readonly promised: readonly number[] }
-  | { readonly status: 'ok' | 'other-layout' | 'unknown-proposal' };
+  | { readonly status: 'ok'; readonly unfencedSlots?: readonly number[] }
+  | { readonly status: 'other-layout' | 'unknown-proposal' };
 
 const version = 1;
 const ops = ['settle', 'prepare', 'confirm', 'accept', 'learn', 'recover'] as const;
@@ -162,7 +164,9 @@ export function encodeOrderedResponse(response: OrderedResponse): Buffer {
   const writer = new ByteWriter(response.status === 'ok' ? 1 : 256).byte(
     statuses.indexOf(response.status),
   );
-  if (response.status === 'preempted')
+  if (response.status === 'ok' && response.unfencedSlots !== undefined)
+    writeSlots(writer, response.unfencedSlots);
+  else if (response.status === 'preempted')
     writeList(writer.u48(response.floor), response.promised, (ballot) => writer.u48(ballot));
   else if (response.status === 'vote') {
     writeDuration(
@@ -186,6 +190,8 @@ export function decodeOrderedResponse(body: Buffer): OrderedResponse {
   if (status === undefined) throw reader.error('has an unknown status');
   if (status === 'preempted')
     return { status, floor: reader.u48(), promised: readList(reader, () => reader.u48()) };
+  if (status === 'ok' && !reader.isAtEnd)
+    return { status, unfencedSlots: readList(reader, readSlot) };
   if (status !== 'vote') return { status };
   return {
     status,

@@ -7,11 +7,12 @@ import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { Deferred, noop } from '../../base/maybe-promise.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import { waitAtMost } from '../../base/runtime/interfaces.ts';
+import { slotCount } from '../../model/ring/slots.ts';
 import type { Acceptor } from './acceptor.ts';
 import { claimOf } from './acceptor.ts';
 import type { Claim, Proposal } from './acceptor-core.ts';
 import type { OwnerSets } from './election-core.ts';
-import { countVotes, mergeProposals, renewProposals } from './election-core.ts';
+import { countVotes, isQuorum, mergeProposals, renewProposals } from './election-core.ts';
 import type { OrderedRequest, Prepare, ReportedProposal, Vote } from './ordered-messages.ts';
 import type { CallResult, RoundOptions } from './round.ts';
 import { Round, RoundFailure } from './round.ts';
@@ -25,6 +26,10 @@ export interface ProposerDeps {
   votersOf(slot: number): OwnerSets;
   /** True if all members understand the `recover` request. */
   canRecoverSeparately(): boolean;
+  /** True if a majority of each slot's voters is up. */
+  hasQuorum(slots: readonly number[]): boolean;
+  /** Returns the member to ask next, or undefined if the others are down. */
+  nearest(members: readonly number[], asked: readonly number[]): number | undefined;
   /** Calls a member, which may be this node. Never rejects. */
   call(member: number, request: OrderedRequest): Deferred<CallResult>;
   /** Tells a member that a majority has applied the proposal. It may be delayed or lost. */
@@ -41,9 +46,16 @@ export interface Election {
 
 /** How long to wait for further votes if a voter's receipt log does not reach back far enough. */
 const extraVotesMs = 100;
+const recentStartMs = 10_000;
 /** Maximum prepare rounds per election. A competing proposer could otherwise prolong it forever. */
 const maxPasses = 8;
-const noLookUps = { retriedSlots: [], lookUps: [], lookBackMs: 0 };
+/** How long a confirmation waits for the nearest majority before it asks all owners. */
+const hedgeMs = 30;
+export const noLookUps: Omit<ElectionRequest, 'slots'> = {
+  retriedSlots: [],
+  lookUps: [],
+  lookBackMs: 0,
+};
 
 export class Proposer {
   readonly #deps: ProposerDeps;
@@ -51,24 +63,27 @@ export class Proposer {
    * The highest ballots that this node has used or that owners have reported: per slot, and for all
    * slots. The local acceptor knows them only for slots that this node owns.
    */
-  readonly #knownBallots = new Map<number, number>();
+  readonly #knownBallots = new Float64Array(slotCount);
   #floor = 0;
+  readonly #startedAtMs: number;
   /** The running recovery, which this node's elections must not preempt. */
   #recovery: { readonly slots: Set<number>; readonly done: Deferred<void> } | undefined;
 
   constructor(deps: ProposerDeps) {
     this.#deps = deps;
+    this.#startedAtMs = deps.system.clock.monotonicMs();
   }
 
   /** The highest ballot known for the slot. */
   highestBallot(slot: number): number {
-    const known = this.#knownBallots.get(slot) ?? 0;
+    const known = this.#knownBallots[slot] ?? 0;
     return Math.max(this.#deps.acceptor.core.promised(slot), this.#floor, known);
   }
 
   votersOf(slots: readonly number[]): OwnerSets {
     const first = this.#deps.votersOf(slots[0] ?? 0);
-    if (slots.every((slot) => this.#deps.votersOf(slot) === first)) return first;
+    if (slots.length === 1 || slots.every((slot) => this.#deps.votersOf(slot) === first))
+      return first;
     return [...new Set(slots.flatMap((slot) => this.#deps.votersOf(slot)))];
   }
 
@@ -90,6 +105,7 @@ export class Proposer {
         lookBackMs,
       });
       if (open.length === 0 && (won !== undefined || !isMixed)) return { claim, votes };
+      for (const { proposal } of open) this.#requireQuorum(proposal.slots);
       await this.complete(open);
       won = open.every(({ isChosen }) => isChosen) ? claim : undefined;
     }
@@ -98,14 +114,37 @@ export class Proposer {
 
   /** Resolves if no other node had won any of the slots when this was called. */
   confirm(claim: Claim): Deferred<void> {
-    return this.#broadcast({ op: 'confirm', claim }, { sets: this.votersOf(claim.slots) }).quorum;
+    const { nearest, system } = this.#deps;
+    const sets = this.votersOf(claim.slots);
+    const round = new Round(system.timers, { sets });
+    const asked: number[] = [];
+    const ask = (member: number): void => {
+      asked.push(member);
+      this.#call(member, { op: 'confirm', claim }).listen((result) => {
+        round.add(member, result);
+        if (result.status !== 'ok') askAll();
+      }, noop);
+    };
+    const askAll = (): void => {
+      for (const member of round.members) if (!asked.includes(member)) ask(member);
+    };
+    while (asked.length < round.members.length && !isQuorum(sets, (one) => asked.includes(one))) {
+      const member = nearest(round.members, asked);
+      if (member === undefined) askAll();
+      else ask(member);
+    }
+    const hedge = system.timers.after(hedgeMs, askAll);
+    const cancel = (): void => hedge.cancel();
+    round.quorum.listen(cancel, cancel);
+    return round.quorum;
   }
 
   /**
-   * Resolves once this node, a majority and at least `w` owners have applied the proposal. After a
-   * failure, it may still be chosen. `onMissed` is called for owners that lack a chosen proposal.
+   * Resolves once this node and a majority have applied the proposal. Unless `w` is 0, it also waits for
+   * that many owners, and resolves with false if they fail. After a rejection, the proposal may still be
+   * chosen. `onMissed` is called for owners that lack a chosen proposal.
    */
-  propose(proposal: Proposal, w: number, onMissed: (member: number) => void): Deferred<void> {
+  propose(proposal: Proposal, w: number, onMissed: (member: number) => void): Deferred<boolean> {
     const { self } = this.#deps;
     const sets = this.votersOf(proposal.slots);
     const [owners = []] = sets;
@@ -116,7 +155,7 @@ export class Proposer {
     const send = (member: number): void => {
       const call = this.#call(
         member,
-        member === self ? { ...request, isDecisive: false } : request,
+        member === self ? { op: 'accept', proposal, isDecisive: false } : request,
       );
       calls.set(member, call);
       call.listen((result) => accepted.add(member, result), noop);
@@ -173,12 +212,13 @@ export class Proposer {
    */
   async #recover(slots: Set<number>): Promise<void> {
     const newId = (): number => this.#deps.system.random.u48();
+    this.#requireQuorum([...slots]);
     const claim = this.#newClaim([...slots]);
     const { open } = await this.#prepare(claim, false, noLookUps);
     for (const { proposal } of open) for (const slot of proposal.slots) slots.add(slot);
     if (slots.size > claim.slots.length) return this.#recover(slots);
     if (!this.#deps.canRecoverSeparately())
-      return this.propose(mergeProposals(newId(), claim, open), 0, noop);
+      return this.propose(mergeProposals(newId(), claim, open), 0, noop).then(noop);
     const proposals = renewProposals(claim, open, newId);
     const sets = this.votersOf(claim.slots);
     await this.#broadcast({ op: 'recover', claim, proposals }, { sets }).quorum;
@@ -188,7 +228,7 @@ export class Proposer {
   /**
    * Applies a chosen proposal on a majority. No ballot is needed, because its outcome is decided.
    */
-  #spread(proposal: Proposal): Deferred<void> {
+  #spread(proposal: Proposal): Deferred<boolean> {
     const request = {
       op: 'learn',
       layout: this.#deps.layout(),
@@ -201,25 +241,38 @@ export class Proposer {
 
   #applyOnQuorum(
     { id }: Proposal,
-    options: RoundOptions,
+    { sets, w, required }: RoundOptions,
     learn: (member: number) => Deferred<CallResult>,
     onMissed: (member: number) => void,
-  ): Deferred<void> {
-    const applied = new Round(this.#deps.system.timers, options);
+  ): Deferred<boolean> {
+    const { timers } = this.#deps.system;
+    const applied = new Round(timers, { sets, required });
+    const copied = w ? new Round(timers, { sets, w }) : undefined;
     for (const member of applied.members) {
       learn(member).listen((result) => {
         if (result.status !== 'ok' && result.status !== 'unknown-proposal') onMissed(member);
         applied.add(member, result);
+        copied?.add(member, result);
       }, noop);
     }
     return applied.quorum.then(() => {
       for (const member of applied.members) this.#deps.settle(member, id);
+      return (
+        copied?.quorum.then(
+          () => true,
+          () => false,
+        ) ?? true
+      );
     });
+  }
+
+  #requireQuorum(slots: readonly number[]): void {
+    if (!this.#deps.hasQuorum(slots)) throw new RoundFailure(false, slots);
   }
 
   #newClaim(slots: readonly number[]): Claim {
     const ballots = slots.map((slot) => this.highestBallot(slot) + 1);
-    for (const [at, slot] of slots.entries()) this.#knownBallots.set(slot, ballots[at] ?? 0);
+    for (const [at, slot] of slots.entries()) this.#knownBallots[slot] = ballots[at] ?? 0;
     return { layout: this.#deps.layout(), slots, ballots };
   }
 
@@ -240,8 +293,8 @@ export class Proposer {
     // Wait for more votes if a voter may have lost records or receipts.
     if (first.some(({ mayHaveLost }) => mayHaveLost)) await round.complete;
     else if (
-      lookUps.length > 0 &&
-      first.some(({ memoryMs }) => memoryMs < lookBackMs + extraVotesMs)
+      this.#haveAllRestarted(first) ||
+      (lookUps.length > 0 && first.some(({ memoryMs }) => memoryMs < lookBackMs + extraVotesMs))
     )
       await waitAtMost(system.timers, extraVotesMs, Promise.resolve(round.complete));
     const votes = votesIn(round);
@@ -249,6 +302,14 @@ export class Proposer {
       votersOf(slot).some((owners) => owners.includes(member));
     if (claim.layout !== this.#deps.layout()) throw new RoundFailure(false);
     return { votes, ...countVotes(claim.slots, votes, owns) };
+  }
+
+  /** After a power failure, the last transaction may have survived on a single owner. */
+  #haveAllRestarted(votes: readonly Vote[]): boolean {
+    const { acceptor, system } = this.#deps;
+    if (acceptor.core.floor === 0 || system.clock.monotonicMs() - this.#startedAtMs > recentStartMs)
+      return false;
+    return votes.every(({ memoryMs }) => memoryMs < recentStartMs);
   }
 
   #broadcast(request: OrderedRequest, options: RoundOptions): Round {
@@ -265,7 +326,7 @@ export class Proposer {
       this.#floor = Math.max(this.#floor, result.floor);
       for (const [at, slot] of claimOf(request).slots.entries()) {
         const promised = result.promised[at] ?? 0;
-        if (promised > this.highestBallot(slot)) this.#knownBallots.set(slot, promised);
+        if (promised > this.highestBallot(slot)) this.#knownBallots[slot] = promised;
       }
       return result;
     });

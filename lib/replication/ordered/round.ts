@@ -10,10 +10,13 @@ import type { OrderedResponse } from './ordered-messages.ts';
 export class RoundFailure extends Error {
   /** True if owners are unable to take part, for example with full disks, so retrying is useless. */
   readonly isRefused: boolean;
+  /** Slots with an open proposal that cannot be completed, because some of its owners are down. */
+  readonly blockedSlots: readonly number[];
 
-  constructor(isRefused: boolean) {
+  constructor(isRefused: boolean, blockedSlots: readonly number[] = []) {
     super('no majority of the owners has agreed');
     this.isRefused = isRefused;
+    this.blockedSlots = blockedSlots;
   }
 }
 

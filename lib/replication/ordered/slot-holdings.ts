@@ -1,32 +1,62 @@
 /** Remembers the slots that this node has won, so that it can use them again without an election. */
 
 import { hash64Equals } from '../../base/keyed-hash.ts';
+import type { Clock } from '../../base/runtime/interfaces.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import type { OwnerSets } from './election-core.ts';
 import { isQuorum } from './election-core.ts';
 import type { Vote } from './ordered-messages.ts';
 import type { Election, Proposer } from './proposer.ts';
 
-export class SlotHoldings {
-  readonly #proposer: Pick<Proposer, 'highestBallot'>;
-  readonly #ballots = new Float64Array(slotCount);
-  readonly #lastRetryAtMs = new Float64Array(slotCount);
-  /**
-   * The claimer's generation at each slot's election. A cached ballot is invalid once the
-   * generation changes, because this node may have missed writes.
-   */
-  readonly #generations = new Float64Array(slotCount);
+/** A node that lacks some of a slot's writes holds another election after this long. */
+const incompleteMs = 1000;
 
-  constructor(proposer: Pick<Proposer, 'highestBallot'>) {
-    this.#proposer = proposer;
+export interface SlotHoldingsDeps {
+  readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly proposer: Pick<Proposer, 'highestBallot'>;
+  votersOf(slot: number): OwnerSets;
+  /** Increases whenever this node may have missed writes, which invalidates all ballots. */
+  generation(): number;
+}
+
+export class SlotHoldings {
+  readonly #deps: SlotHoldingsDeps;
+  readonly #ballots = new Float64Array(slotCount);
+  readonly #generations = new Float64Array(slotCount);
+  readonly #lastRetryAtMs = new Float64Array(slotCount);
+  /** When the ballot must be won again. Infinite if this node is complete. */
+  readonly #heldUntilMs = new Float64Array(slotCount);
+  readonly #hasChosen = new Uint8Array(slotCount);
+
+  constructor(deps: SlotHoldingsDeps) {
+    this.#deps = deps;
+  }
+
+  generation(): number {
+    return this.#deps.generation();
   }
 
   /** Returns the cached ballot, or 0 if the slot needs an election. */
-  ballotOf(slot: number, generation: number): number {
+  ballotOf(slot: number): number {
+    const { clock, proposer } = this.#deps;
     const ballot = this.#ballots[slot] ?? 0;
-    return this.#generations[slot] === generation && ballot === this.#proposer.highestBallot(slot)
-      ? ballot
-      : 0;
+    if (this.#generations[slot] !== this.generation() || ballot !== proposer.highestBallot(slot))
+      return 0;
+    const untilMs = this.#heldUntilMs[slot] ?? 0;
+    return untilMs === Number.POSITIVE_INFINITY || clock.monotonicMs() < untilMs ? ballot : 0;
+  }
+
+  /** True if this node has every write of the slot, provided that its ballot is still the highest. */
+  isComplete(slot: number): boolean {
+    return (
+      this.#heldUntilMs[slot] === Number.POSITIVE_INFINITY &&
+      this.#generations[slot] === this.generation()
+    );
+  }
+
+  /** True if a proposal was chosen under the cached ballot, so that no earlier one can be recovered. */
+  hasChosen(slot: number): boolean {
+    return this.#hasChosen[slot] === 1;
   }
 
   /** A request that was sent before this time may have been retried since (rule: receipts). */
@@ -35,15 +65,12 @@ export class SlotHoldings {
   }
 
   /**
-   * Records an election. This node has all data of a slot if its hash equals that of a majority
-   * (rule: complete coordinator).
+   * Records an election that began in `generation`. This node has all data of a slot if its hash equals
+   * that of a majority, and no owner has reported another (rule: complete coordinator).
    */
-  record(
-    { claim, votes }: Election,
-    own: Vote | undefined,
-    voters: (slot: number) => OwnerSets,
-    { generation, nowMs }: { readonly generation: number; readonly nowMs: number },
-  ): void {
+  record({ claim, votes }: Election, own: Vote | undefined, generation: number): void {
+    const { clock, votersOf: voters } = this.#deps;
+    const nowMs = clock.monotonicMs();
     for (const [at, slot] of claim.slots.entries()) {
       const ownHash = own?.hasHashes ? own.slots[at] : undefined;
       const isEqual = (member: number): boolean => {
@@ -53,13 +80,27 @@ export class SlotHoldings {
       };
       let quietMs = Number.POSITIVE_INFINITY;
       for (const { slots } of votes.values()) quietMs = Math.min(quietMs, slots[at]?.quietMs ?? 0);
-      this.#ballots[slot] = isQuorum(voters(slot), isEqual) ? (claim.ballots[at] ?? 0) : 0;
-      this.#lastRetryAtMs[slot] = nowMs - quietMs;
+      const differs = (member: number): boolean => votes.has(member) && !isEqual(member);
+      const isComplete = isQuorum(voters(slot), isEqual) && !voters(slot)[0]?.some(differs);
+      this.#ballots[slot] = claim.ballots[at] ?? 0;
       this.#generations[slot] = generation;
+      this.#lastRetryAtMs[slot] = nowMs - quietMs;
+      this.#heldUntilMs[slot] = isComplete ? Number.POSITIVE_INFINITY : nowMs + incompleteMs;
+      this.#hasChosen[slot] = 0;
     }
   }
 
+  markChosen(slots: readonly number[]): void {
+    for (const slot of slots) this.#hasChosen[slot] = 1;
+  }
+
+  markIncomplete(slots: readonly number[]): void {
+    const untilMs = this.#deps.clock.monotonicMs() + incompleteMs;
+    for (const slot of slots)
+      this.#heldUntilMs[slot] = Math.min(untilMs, this.#heldUntilMs[slot] ?? 0);
+  }
+
   release(slots: readonly number[]): void {
-    for (const slot of slots) this.#ballots[slot] = 0;
+    for (const slot of slots) this.#heldUntilMs[slot] = 0;
   }
 }

@@ -32,17 +32,17 @@ export class WritePipeline implements Driver, RequestListener, Submitter {
     request.enter(this);
     if (request.isRouted) this.#deps.counts.countRequest(request.isReadOnly);
     chooseMode(this.#deps, this.#modes, request).begin(request);
-    this.#drive('admit', request, undefined);
+    this.#drive('admit', request);
     if (request.isPending && this.#modes[request.mode].mayExecuteLater(request))
       request.retainBuffers();
     return request.result.unwrapped;
   }
 
   /** Runs the stages from `from` on, until one of them has to wait. */
-  #drive(from: Stage, request: WriteRequest, locked: BatchLoad | undefined): void {
-    const mode = this.#modes[locked === undefined ? request.mode : locked.batch.mode];
+  #drive(from: Stage, request: WriteRequest, batch?: Batch, loaded?: BatchLoad): void {
+    const mode = this.#modes[batch === undefined ? request.mode : batch.mode];
     let stage = from;
-    let load = locked;
+    let load = loaded;
 
     // Wait for capacity, and start the timeout.
     if (stage === 'admit') {
@@ -58,7 +58,7 @@ export class WritePipeline implements Driver, RequestListener, Submitter {
 
     // Get exclusive access to the keys. Requests that wait for the same lock form a batch. Nothing
     // can interleave with a request that executes at once, so it needs no lock.
-    if (load === undefined) {
+    if (batch === undefined) {
       const plainWrite = mode.executeUnlocked(request);
       if (plainWrite !== undefined && this.#commit(mode, plainWrite)) return;
       load = mode.loadUnlocked(request);
@@ -67,17 +67,14 @@ export class WritePipeline implements Driver, RequestListener, Submitter {
         return;
       }
       stage = 'execute';
-    }
+    } else if (load === undefined) {
+      // Fence the earlier coordinators of the batch's slots.
+      if (stage === 'claim' && !mode.claim(batch)) return;
 
-    // Fence the earlier coordinators of the batch's slots.
-    if (stage === 'claim') {
-      if (!mode.claim(load)) return;
-      stage = 'load';
-    }
-
-    // Bring the records into memory, at least as current as on a read quorum.
-    if (stage === 'load') {
-      load.start();
+      // Bring the records into memory, at least as current as on a read quorum.
+      const plainWrite = mode.executeUnloaded(batch);
+      if (plainWrite === undefined) mode.createLoad(batch).start();
+      else if (this.#commit(mode, plainWrite)) mode.finish(batch);
       return;
     }
 
@@ -128,30 +125,30 @@ export class WritePipeline implements Driver, RequestListener, Submitter {
   }
 
   onAdmitted(request: WriteRequest): void {
-    this.#drive('route', request, undefined);
+    this.#drive('route', request);
   }
 
   onRoutedHere(request: WriteRequest): void {
-    this.#drive('lock', request, undefined);
+    this.#drive('lock', request);
   }
 
   relock(request: WriteRequest): void {
-    this.#drive('lock', request, undefined);
+    this.#drive('lock', request);
   }
 
   onLocked(batch: Batch): void {
-    this.#drive('claim', batch.first, this.#modes[batch.mode].createLoad(batch));
+    this.#drive('claim', batch.first, batch);
   }
 
-  onClaimed(load: BatchLoad): void {
-    this.#drive('load', load.batch.first, load);
+  onClaimed(batch: Batch): void {
+    this.#drive('load', batch.first, batch);
   }
 
   onLoaded(load: BatchLoad): void {
-    this.#drive('execute', load.batch.first, load);
+    this.#drive('execute', load.batch.first, load.batch, load);
   }
 
   onLoadClosed(load: BatchLoad): void {
-    this.#drive('finish', load.batch.first, load);
+    this.#drive('finish', load.batch.first, load.batch, load);
   }
 }

@@ -32,6 +32,7 @@ export class ExpiryBarrier {
   confirmValue(value: VisibleValue | undefined): MaybePromise<VisibleValue | undefined> {
     if (value === undefined || value.expireAtMs === 0) return value;
     if (value.expireAtMs > this.#system.clock.wallMs()) return value;
+    if (value.expireAtMs <= this.slowestClock.wallMs()) return undefined;
     return this.#waitUntilExpired(value.expireAtMs).then(() => undefined);
   }
 

@@ -8,17 +8,24 @@
  */
 
 import type { Deferred } from '../../base/maybe-promise.ts';
+import { noop } from '../../base/maybe-promise.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 
 /** A commit mode's view of which members coordinate, and of when one of them has failed. */
 export interface Coordinators {
+  /** True if ballots keep two coordinators apart, so that replacing one early is safe. */
+  readonly areFenced: boolean;
   /** The member that holds the slot's lock. */
   coordinatorOf(slot: number): number | undefined;
   /** The member to which requests on the slot are sent. */
   executorOf(slot: number): number | undefined;
+  /** True while requests should wait for the slot's owners to respond or to be marked down. */
+  isInDoubt(slot: number): boolean;
   /** False if requests should avoid the member although it is not marked down. */
   isResponsive(member: number): boolean;
+  /** Reports a member that responds, but refuses to serve. */
+  avoid(member: number): void;
   /** Returns a call that also fails if the mode gives up on the member. */
   watch(member: number, call: Deferred<Buffer>): Deferred<Buffer>;
 }
@@ -27,9 +34,12 @@ export interface Coordinators {
 export function announcedCoordinators(ring: Pick<RingView, 'coordinatorOf'>): Coordinators {
   const coordinatorOf = (slot: number): number | undefined => ring.coordinatorOf(slot);
   return {
+    areFenced: false,
     coordinatorOf,
     executorOf: coordinatorOf,
+    isInDoubt: () => false,
     isResponsive: () => true,
+    avoid: noop,
     watch: (_, call) => call,
   };
 }

@@ -1,9 +1,9 @@
 /**
- * Reads several keys with the same owners atomically and without locks (rule: atomic multi-key
+ * Reads several keys atomically and without locks (rule: atomic multi-key
  * reads). There are two ways to prove that the values existed together:
  *
  * - Enough owners hold the same versions, each having read all the keys in one tick. This takes one
- *   round trip, but requires cached records.
+ *   round trip, but requires cached records with the same owners.
  * - Two consecutive quorum reads of every key return the same versions. Any transaction that the
  *   first saw in part had reached enough owners for the second to see all of it.
  */
@@ -12,21 +12,23 @@ import type { ByteReader } from '../../base/byte-reader.ts';
 import type { ByteWriter } from '../../base/byte-writer.ts';
 import { emptyBytes, sameBytes } from '../../base/bytes.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
-import { andThen, awaitAll, Deferred, isPromise } from '../../base/maybe-promise.ts';
+import { andThen, awaitAll, Deferred } from '../../base/maybe-promise.ts';
 import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import type { Record } from '../../model/causal/record.ts';
 import { decodeRecord, encodeCausalState, recordBytes } from '../../model/causal/record-codec.ts';
 import { withoutFlushed } from '../../model/causal/visibility.ts';
+import { isSameSet } from '../../model/ring/preference-list.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import { distinctKeys, type RecordKey } from '../../storage/records/record-key.ts';
 import { transferMs } from '../messaging/deadlines.ts';
 import type { BatchedRequest, BatchTarget } from '../messaging/request-batcher.ts';
 import { RequestBatcher } from '../messaging/request-batcher.ts';
 import type { AtomicReadResult, KeyValues } from '../operations/coordinator.ts';
+import { hasRemoteKeys } from '../quorum/routes.ts';
 import type { DigestReadDeps, DigestReads } from './digest-reads.ts';
-import { visibleBySlowestClock } from './digest-reads.ts';
 import { OwnerQuery } from './owner-query.ts';
 import { compareStatus, stateDigest, writeComparison } from './read-messages.ts';
+import { valueInRecord, valueInRow } from './read-values.ts';
 
 /** The values of an atomic read are all held in memory, so larger ones are read key by key. */
 const maxReadBytes = 64 * 1024 * 1024;
@@ -51,18 +53,25 @@ export class AtomicReads {
     this.#batcher = new RequestBatcher(deps, peerKinds.compare);
   }
 
+  /** The values may have expired (read-values.ts). */
   read(recordKeys: readonly RecordKey[], r: number): MaybePromise<AtomicReadResult> {
     const { ring, system } = this.#deps;
     const first = recordKeys[0] as RecordKey;
+    const owners = ring.ownersOf(first.slot);
+    if (
+      hasRemoteKeys(ring) &&
+      !recordKeys.every(({ slot }) => isSameSet(ring.ownersOf(slot), owners))
+    )
+      return this.#readTwice(recordKeys, r, 0);
     // Write-backs can spread one key of a transaction as soon as two owners hold all of it.
-    const needed = Math.max(r, ring.countUp(ring.ownersOf(first.slot)) - 1);
+    const needed = Math.max(r, ring.countUp(owners) - 1);
     let startedAtMs = 0;
     const compared = this.#admit(first, () => {
       startedAtMs = system.clock.monotonicMs();
       return this.#compare(recordKeys, needed, 1);
     });
     return andThen(compared, (values): MaybePromise<AtomicReadResult> => {
-      if (values !== undefined) return this.#confirmExpiries(values);
+      if (values !== undefined) return values;
       return this.#readTwice(recordKeys, needed, system.clock.monotonicMs() - startedAtMs);
     });
   }
@@ -98,10 +107,10 @@ export class AtomicReads {
     const unchanged = new Map<string, VisibleValue | undefined>();
     await this.#readEach(distinct, r, first.waitedMs, ({ id }, record) => {
       if (versions.get(id)?.equals(encodeCausalState(record)))
-        unchanged.set(id, visibleBySlowestClock(this.#deps, record));
+        unchanged.set(id, valueInRecord(this.#deps, record));
     });
     if (unchanged.size < distinct.length) return 'contended';
-    return this.#confirmExpiries(recordKeys.map(({ id }) => unchanged.get(id)));
+    return recordKeys.map(({ id }) => unchanged.get(id));
   }
 
   /**
@@ -129,11 +138,6 @@ export class AtomicReads {
     };
     await awaitAll(recordKeys, (recordKey) => this.#admit(recordKey, () => read(recordKey)));
     return { fits: bytes <= maxReadBytes, waitedMs };
-  }
-
-  #confirmExpiries(values: KeyValues): MaybePromise<KeyValues> {
-    const confirmed = values.map((value) => this.#deps.expiries.confirmValue(value));
-    return confirmed.some(isPromise) ? Promise.all(confirmed) : (confirmed as KeyValues);
   }
 }
 
@@ -204,14 +208,12 @@ class Comparison extends OwnerQuery implements BatchedRequest {
   }
 
   #readLocally(): boolean {
-    const { expiries, mac, replica, ring } = this.#deps;
+    const { mac, replica, ring } = this.#deps;
     for (const recordKey of this.#recordKeys) {
       const isOwner = ring.ownersOf(recordKey.slot).includes(ring.self);
       const row = isOwner ? replica.peek(recordKey) : undefined;
       if (row === undefined || this.#deps.unreplicated.proposalFor(recordKey)) return false;
-      this.values.push(
-        replica.valueReader.visibleIn(recordKey.db, row, false, expiries.slowestClock),
-      );
+      this.values.push(valueInRow(this.#deps, recordKey, row));
       this.#versions.push(stateDigest(replica.decodeRow(recordKey, row).state, mac));
     }
     return true;
@@ -257,7 +259,7 @@ class Comparison extends OwnerQuery implements BatchedRequest {
     this.#records[at] = bytes;
     const flushTimestamp = this.#deps.replica.flushed.of(this.#recordKeys[at]?.db ?? 0);
     const record = withoutFlushed(decodeRecord(bytes), flushTimestamp);
-    this.values[at] = visibleBySlowestClock(this.#deps, record);
+    this.values[at] = valueInRecord(this.#deps, record);
     return true;
   }
 }

@@ -11,15 +11,13 @@
 import type { ByteReader } from '../../base/byte-reader.ts';
 import type { ByteWriter } from '../../base/byte-writer.ts';
 import { emptyBytes } from '../../base/bytes.ts';
-import { Deferred, isPromise, type MaybePromise } from '../../base/maybe-promise.ts';
+import { Deferred, type MaybePromise } from '../../base/maybe-promise.ts';
 import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import { emptyRecord, mergeRecords, type Record } from '../../model/causal/record.ts';
 import { decodeRecord } from '../../model/causal/record-codec.ts';
 import { haveSameWinner, withoutFlushed } from '../../model/causal/visibility.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
-import { visibleOnceResolved } from '../../storage/records/provisional-metadata.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
-import type { Replica } from '../../storage/replica/replica.ts';
 import {
   type BatchedRequest,
   type BatchTarget,
@@ -27,11 +25,13 @@ import {
 } from '../messaging/request-batcher.ts';
 import type { TimeoutListener } from '../messaging/timeout-queue.ts';
 import type { ExpiryBarrier } from '../quorum/expiry-barrier.ts';
+import { countsOnlyOwners } from '../quorum/fencing.ts';
 import type { QueryTargets } from './owner-query.ts';
 import { OwnerQuery } from './owner-query.ts';
 import { QuorumRead, type QuorumReadDeps } from './quorum-read.ts';
 import { compareStatus, stateDigest, writeComparison } from './read-messages.ts';
-import { spareOwners, writeBack } from './write-back.ts';
+import { valueInRecord, valueInRow } from './read-values.ts';
+import { writeBack } from './write-back.ts';
 
 export interface DigestReadDeps extends QuorumReadDeps {
   readonly expiries: ExpiryBarrier;
@@ -49,8 +49,6 @@ interface ResultMapper<T> {
    * value.
    */
   fromMerged(record: Record, isReplicated: boolean): T;
-  /** Returns the final result, waiting if necessary until it is safe to expose. */
-  finalize(result: T): MaybePromise<T>;
   /** True if the result must be written back to R nodes before it is returned. */
   readonly needsWriteBack: boolean;
 }
@@ -74,30 +72,26 @@ export class DigestReads {
     this.#deps = deps;
     this.#batcher = new RequestBatcher(deps, peerKinds.compare);
     this.#readRepair = new DelayedReadRepair(deps);
-    const { replica, expiries } = deps;
+    const { replica } = deps;
     this.#valueMapper = {
-      fromRow: ({ db }, row) =>
-        row && replica.valueReader.visibleIn(db, row, false, expiries.slowestClock),
-      fromMerged: (record) => visibleBySlowestClock(deps, record),
-      finalize: (value) => expiries.confirmValue(value),
+      fromRow: (recordKey, row) => row && valueInRow(deps, recordKey, row),
+      fromMerged: (record) => valueInRecord(deps, record),
       needsWriteBack: true,
     };
     this.#recordMapper = {
       fromRow: (recordKey, row) => (row ? replica.decodeRow(recordKey, row).copy() : emptyRecord),
       fromMerged: (record) => record,
-      finalize: (record) => record,
       needsWriteBack: true,
     };
     const { fromRow } = this.#recordMapper;
     this.#writeMapper = {
       fromRow: (recordKey, row) => ({ record: fromRow(recordKey, row), isReplicated: true }),
       fromMerged: (record, isReplicated) => ({ record, isReplicated }),
-      finalize: (result) => result,
       needsWriteBack: false,
     };
   }
 
-  /** Reads the value for GET from R nodes. Fails with `-CLUSTERDOWN`. */
+  /** Reads the value for GET from R nodes, which may have expired (read-values.ts). Fails with `-CLUSTERDOWN`. */
   read(recordKey: RecordKey, r: number, strict?: boolean): MaybePromise<VisibleValue | undefined> {
     return this.#read(recordKey, r, this.#valueMapper, strict);
   }
@@ -157,7 +151,7 @@ export class DigestReads {
     };
     if ((isOwner && row === undefined) || ring.countUp(owners) < r)
       return readQuorum(this.#deps, query, startedAtMs);
-    if (r === 1 && row !== undefined) return mapper.finalize(mapper.fromRow(recordKey, row));
+    if (r === 1 && row !== undefined) return mapper.fromRow(recordKey, row);
     return new DigestRead(this.#deps, query, row, this.#batcher, this.#readRepair).start(
       startedAtMs,
     );
@@ -279,7 +273,7 @@ class DigestRead<T> extends OwnerQuery implements BatchedRequest {
   #completeIfReached(target: BatchTarget): void {
     if (this.isEnded() || !this.hasQuorum()) return;
     this.end();
-    if (this.#others === undefined) this.#complete(this.#localResult);
+    if (this.#others === undefined) this.outcome.resolve(this.#localResult);
     else this.#mergeResponses(this.#others, target);
   }
 
@@ -306,23 +300,19 @@ class DigestRead<T> extends OwnerQuery implements BatchedRequest {
     // These members matched the local record before it was reread.
     lagging.push(...this.#same);
     const isReplicated = lagging.length === 0;
-    const settle = (): void => this.#complete(mapper.fromMerged(merged, isReplicated));
+    const settle = (): void => this.outcome.resolve(mapper.fromMerged(merged, isReplicated));
     if (isReplicated || !mapper.needsWriteBack) settle();
     else {
       const queried = [ring.self, ...this.#same, ...others.map(({ member }) => member)];
-      const spares = spareOwners(this.#deps, recordKey, this.#query, queried);
+      const spares = countsOnlyOwners(this.#deps, recordKey, this.#query.strict, this.needed)
+        ? this.owners.filter((owner) => !queried.includes(owner))
+        : undefined;
       const sinceMs = this.#startedAtMs ?? target.atMs;
       writeBack(this.#deps, recordKey, merged, lagging, { sinceMs, spares }).listen(settle, () =>
         this.#fallBack(),
       );
     }
     if (this.#isOwner || others.length > 1) this.#readRepair.add(recordKey, this.needed);
-  }
-
-  #complete(result: T): void {
-    const finalized = this.#query.mapper.finalize(result);
-    if (isPromise(finalized)) finalized.then((value) => this.outcome.resolve(value));
-    else this.outcome.resolve(finalized);
   }
 
   /** Falls back to a full quorum read with the remaining time. */
@@ -339,22 +329,7 @@ function readQuorum<T>(
 ): Deferred<T> {
   return new QuorumRead(deps, recordKey, needed, { startedAtMs, source, strict })
     .start()
-    .then((record) => mapper.finalize(mapper.fromMerged(record, true)));
-}
-
-export function visibleBySlowestClock(
-  deps: { readonly expiries: ExpiryBarrier; readonly replica: Replica },
-  record: Record,
-): VisibleValue | undefined {
-  countSiblings(deps, record);
-  return visibleOnceResolved(record, deps.expiries.slowestClock.wallMs());
-}
-
-export function countSiblings(
-  { replica }: { readonly replica: Replica },
-  { siblings }: Record,
-): void {
-  if (siblings.length > 1) replica.valueReader.readsWithSiblings += 1;
+    .then((record) => mapper.fromMerged(record, true));
 }
 
 /** Maximum number of keys awaiting a recheck. Other keys are left for a later read to repair. */

@@ -1,7 +1,7 @@
 /**
  * Reads a record from R nodes (Dynamo 4.5). The full record comes from this node if it is an owner,
- * and otherwise from the nearest owner; the rest only compare versions. Fallbacks are asked when no
- * owner is left. Too few responses result in `-CLUSTERDOWN`, never in
+ * and otherwise from the nearest owner; the rest only compare versions. Fallbacks are asked when too
+ * few owners are up. Too few responses result in `-CLUSTERDOWN`, never in
  * "not found" (rule: corruption is not absence).
  *
  * A read that fails while the read layout changes is retried with the new layout.
@@ -31,9 +31,9 @@ import { headerForRead, headerForWrite } from '../messaging/message-header.ts';
 import { encodeReplicate } from '../messaging/replicate-messages.ts';
 import type { TimeoutQueue } from '../messaging/timeout-queue.ts';
 import type { OperationCounts } from '../operations/operation-counts.ts';
-import { isStrict } from '../operations/quorum-policy.ts';
 import { isPeerCorruptionError } from '../quorum/damage-tracker.ts';
 import type { OperationSettings, PeerCallDeps } from '../quorum/deps.ts';
+import { countsOnlyOwners } from '../quorum/fencing.ts';
 import { tooFewReplicasError } from '../quorum/quorum-errors.ts';
 import {
   overlappingR,
@@ -50,7 +50,7 @@ import {
   recordDigest,
   stateDigest,
 } from './read-messages.ts';
-import { spareOwners, writeBack } from './write-back.ts';
+import { writeBack } from './write-back.ts';
 
 export interface QuorumReadDeps extends PeerCallDeps {
   readonly background: AdmissionController;
@@ -81,7 +81,8 @@ export class QuorumRead extends OwnerQuery {
   readonly #deps: QuorumReadDeps;
   readonly #recordKey: RecordKey;
   readonly #tracker: ReadQuorumTracker;
-  readonly #isStrict: boolean;
+  readonly #strict: boolean | undefined;
+  readonly #countsOnlyOwners: boolean;
   readonly #startedAtMs: number;
   /** Members whose full record was requested because their version differs. */
   readonly #fetched: number[] = [];
@@ -98,10 +99,10 @@ export class QuorumRead extends OwnerQuery {
     options: QuorumReadOptions = {},
   ) {
     const { ring } = deps;
-    const strict = isStrict(deps, options, recordKey.db);
+    const onlyOwners = countsOnlyOwners(deps, recordKey, options.strict, r);
     super(deps, {
       owners: ring.ownersOf(recordKey.slot),
-      spares: strict ? undefined : ring.fallbacksOf(recordKey.slot),
+      spares: onlyOwners ? undefined : ring.fallbacksOf(recordKey.slot),
       needed: r,
       source: options.source,
     });
@@ -109,7 +110,8 @@ export class QuorumRead extends OwnerQuery {
     this.#recordKey = recordKey;
     this.#tracker = new ReadQuorumTracker(r, (record) => recordDigest(record, deps.mac));
     this.#startedAtMs = options.startedAtMs ?? deps.system.clock.monotonicMs();
-    this.#isStrict = strict;
+    this.#strict = options.strict;
+    this.#countsOnlyOwners = onlyOwners;
   }
 
   start(): Deferred<Record> {
@@ -164,8 +166,8 @@ export class QuorumRead extends OwnerQuery {
   /** Returns undefined if this node is not an owner and has no hint. */
   #localResponse(member: number): MaybePromise<ReplicaResponse | undefined> {
     const { replica, hints, ring, mac } = this.#deps;
-    const isOrdered = this.#isStrict && this.#tracker.needed > 1;
-    const proposal = isOrdered && this.#deps.unreplicated.proposalFor(this.#recordKey);
+    const proposal =
+      this.#awaitsProposals() && this.#deps.unreplicated.proposalFor(this.#recordKey);
     if (proposal) return proposal.then(() => this.#localResponse(member));
     if (this.owners.includes(member)) {
       return replica.inspect(this.#recordKey, (held) => {
@@ -179,29 +181,34 @@ export class QuorumRead extends OwnerQuery {
     );
   }
 
+  /** Without a majority, an open proposal would never end. */
+  #awaitsProposals(): boolean {
+    return this.#countsOnlyOwners && 2 * this.needed > this.owners.length;
+  }
+
   #query(member: number, mode: ReadMode, version: Buffer): void {
     const { ring, transport } = this.#deps;
     const header = { ...headerForRead(this.#deps, this.#recordKey), layout: this.layout };
     const timeoutMs = timeoutForSize(this.#deps, this.#recordBytes);
-    transport
-      .call(ring.idOf(member), peerKinds.read, encodeReadRequest(header, mode, version), timeoutMs)
-      .listen(
-        (body) => {
-          const response = decodeReadResponse(body);
-          this.#addResponse(
-            member,
-            response.kind === 'same' ? { kind: 'version', version } : response,
-          );
-          this.#advance();
-        },
-        (error) => {
-          if (isPeerCorruptionError(error) && this.owners.includes(member))
-            this.#corrupt.push(member);
-          this.markAnswered(member);
-          this.#tracker.drop(member);
-          this.#advance();
-        },
-      );
+    const skipsProposals = !this.#awaitsProposals() && ring.supports(member, 'version-0.4');
+    const request = encodeReadRequest(header, mode, version, skipsProposals);
+    transport.call(ring.idOf(member), peerKinds.read, request, timeoutMs).listen(
+      (body) => {
+        const response = decodeReadResponse(body);
+        this.#addResponse(
+          member,
+          response.kind === 'same' ? { kind: 'version', version } : response,
+        );
+        this.#advance();
+      },
+      (error) => {
+        if (isPeerCorruptionError(error) && this.owners.includes(member))
+          this.#corrupt.push(member);
+        this.markAnswered(member);
+        this.#tracker.drop(member);
+        this.#advance();
+      },
+    );
   }
 
   #addResponse(member: number, response: ReadResponse): void {
@@ -230,12 +237,9 @@ export class QuorumRead extends OwnerQuery {
         const settle = (): void => this.outcome.resolve(record);
         const sinceMs = this.#startedAtMs;
         const responded = this.owners.filter((owner) => this.#tracker.has(owner));
-        const spares = spareOwners(
-          this.#deps,
-          this.#recordKey,
-          { strict: this.#isStrict },
-          responded,
-        );
+        const spares = this.#countsOnlyOwners
+          ? this.owners.filter((owner) => !responded.includes(owner))
+          : undefined;
         writeBack(this.#deps, this.#recordKey, record, lagging, { sinceMs, spares }).listen(
           settle,
           () => this.#fail(responded.length - lagging.length),
@@ -306,8 +310,13 @@ export class QuorumRead extends OwnerQuery {
     if (!this.outcome.pending) return;
     this.end();
     const { needed } = this;
-    if (this.#deps.ring.readLayout.version !== this.layout) {
-      const retryOptions = { source: this.source, strict: this.#isStrict };
+    const isMoved = this.#deps.ring.readLayout.version !== this.layout;
+    const mayUseHints =
+      this.#countsOnlyOwners &&
+      !countsOnlyOwners(this.#deps, this.#recordKey, this.#strict, needed);
+    if (isMoved || mayUseHints) {
+      const startedAtMs = isMoved ? undefined : this.#startedAtMs;
+      const retryOptions = { source: this.source, strict: this.#strict, startedAtMs };
       this.outcome.resolveWith(() =>
         new QuorumRead(this.#deps, this.#recordKey, needed, retryOptions).start(),
       );

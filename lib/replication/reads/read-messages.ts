@@ -29,14 +29,19 @@ import {
  *   version  only the version
  *   compare  the record, but only if its version differs from the given one
  *   whole    the record, regardless of its size
+ *   intact   like `whole`, but only from an owner that has lost no records
  */
-const readModes = { record: 0, version: 1, compare: 2, whole: 3 } as const;
+const readModes = { record: 0, version: 1, compare: 2, whole: 3, intact: 4 } as const;
 export type ReadMode = keyof typeof readModes;
 /** Read modes indexed by wire code. */
 const modes = Object.keys(readModes) as readonly ReadMode[];
+/** Added to the mode. */
+const skipsProposalsFlag = 0x80;
 
 export interface ReadRequest extends KeyMessageHeader {
   readonly mode: ReadMode;
+  /** True if the read does not wait for open proposals. Version 0.3.0 does not know this flag. */
+  readonly skipsProposals: boolean;
   /** Copied out of the message, so it may be retained. */
   readonly version: Buffer;
 }
@@ -45,21 +50,32 @@ export function encodeReadRequest(
   header: KeyMessageHeader,
   mode: ReadMode,
   version: Buffer,
+  skipsProposals = false,
 ): Buffer {
-  return startKeyMessage(header, version.length).byte(readModes[mode]).bytes(version).finish();
+  const code = readModes[mode] | (skipsProposals ? skipsProposalsFlag : 0);
+  return startKeyMessage(header, version.length).byte(code).bytes(version).finish();
 }
 
 export function decodeReadRequest(body: Buffer): ReadRequest {
   const reader = new ByteReader('a read request', body);
   const { layout, flushTimestamp, recordKey } = decodeKeyHeader(reader);
   const code = reader.byte();
-  const mode = modes[code];
+  const mode = modes[code & ~skipsProposalsFlag];
+  const skipsProposals = (code & skipsProposalsFlag) !== 0;
   if (mode === undefined) throw reader.error(`has the unknown mode ${code}`);
-  return { layout, flushTimestamp, recordKey, mode, version: pooledCopy(reader.rest()) };
+  return {
+    layout,
+    flushTimestamp,
+    recordKey,
+    mode,
+    skipsProposals,
+    version: pooledCopy(reader.rest()),
+  };
 }
 
 /**
- * `nothing` comes from a non-owner that has no hint for the key. `large` means that the record
+ * `nothing` comes from a non-owner that has no hint for the key, or that is not intact.
+ * `large` means that the record
  * would take long to send, so it must be requested again with a longer deadline.
  */
 export type ReadResponse =

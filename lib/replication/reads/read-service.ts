@@ -11,6 +11,7 @@ import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { HintStore } from '../../storage/replica/hint-store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import { rejectStaleLayout } from '../messaging/message-header.ts';
+import type { DamageTracker } from '../quorum/damage-tracker.ts';
 import type { UnreplicatedTransactions } from '../quorum/unreplicated-transactions.ts';
 import {
   compareStatus,
@@ -25,6 +26,7 @@ import {
 } from './read-messages.ts';
 
 export interface ReadServiceDeps {
+  readonly damage: Pick<DamageTracker, 'isPossible'>;
   readonly hints: HintStore;
   readonly mac: (bytes: Buffer) => Buffer;
   readonly replica: Replica;
@@ -49,18 +51,24 @@ export class ReadService {
 
   read(body: Buffer): MaybePromise<Buffer> {
     const request = decodeReadRequest(body);
-    const replication = this.#deps.unreplicated.hiding(request.recordKey);
+    const { unreplicated } = this.#deps;
+    const replication = request.skipsProposals
+      ? unreplicated.pendingFor(request.recordKey)
+      : unreplicated.hiding(request.recordKey);
     if (replication !== undefined) {
       const ownedBody = Buffer.from(body);
       const read = (): MaybePromise<Buffer> => this.read(ownedBody);
       return replication.then(read, read);
     }
-    const { replica, hints, ring, mac } = this.#deps;
+    const { damage, replica, hints, ring, mac } = this.#deps;
     const { recordKey, layout } = request;
     replica.observeFlush(recordKey.db, request.flushTimestamp);
     rejectStaleLayout(request, ring.oldest);
     const respond = (held: Copy): Buffer => encodeReadResponse(buildResponse(request, held, mac));
-    if (ring.owns(layout, recordKey.slot)) return replica.inspect(recordKey, respond);
+    const isOwner = ring.owns(layout, recordKey.slot);
+    if (request.mode === 'intact' && (!isOwner || damage.isPossible))
+      return encodeReadResponse({ kind: 'nothing' });
+    if (isOwner) return replica.inspect(recordKey, respond);
     const targets = ring.ownersOf(recordKey.slot).map((owner) => ring.idBytesOf(owner));
     return andThen(hints.read(targets, recordKey), (record) =>
       record === undefined ? encodeReadResponse({ kind: 'nothing' }) : respond(copyOf(record)),
@@ -114,7 +122,7 @@ function copyOf(record: Record): Copy {
 
 function buildResponse({ mode, version }: ReadRequest, held: Copy, hash: Hash): ReadResponse {
   const isLarge = held.bytes > largeRecordBytes;
-  if (mode === 'whole' || (mode === 'record' && !isLarge)) {
+  if (mode === 'whole' || mode === 'intact' || (mode === 'record' && !isLarge)) {
     return { kind: 'record', record: held.record };
   }
   const localVersion = stateDigest(held.state, hash);

@@ -14,7 +14,6 @@ import { atDeadline, timeoutForSize } from '../messaging/deadlines.ts';
 import { headerForWrite } from '../messaging/message-header.ts';
 import { encodeReplicate } from '../messaging/replicate-messages.ts';
 import type { TimeoutQueue } from '../messaging/timeout-queue.ts';
-import { isStrict } from '../operations/quorum-policy.ts';
 import type { PeerCallDeps } from '../quorum/deps.ts';
 import type { UnreplicatedTransactions } from '../quorum/unreplicated-transactions.ts';
 
@@ -22,7 +21,7 @@ import type { UnreplicatedTransactions } from '../quorum/unreplicated-transactio
  * Resolves once each of `members` has stored the record or failed, or at the deadline of the read
  * that started at `sinceMs`.
  *
- * A strict read passes the owners that it did not query as `spares`. They get the record too, and
+ * A fenced read passes the owners that it did not query as `spares`. They get the record too, and
  * the result is rejected unless at least as many nodes store it as `members` has.
  */
 export function writeBack(
@@ -76,15 +75,4 @@ export function writeBack(
   if (replication === undefined) send();
   else replication.listen(send, send);
   return written;
-}
-
-/** For a strict read, returns the owners that have not responded. Otherwise returns undefined. */
-export function spareOwners(
-  deps: PeerCallDeps,
-  { db, slot }: RecordKey,
-  options: { readonly strict?: boolean | undefined },
-  responded: readonly number[],
-): readonly number[] | undefined {
-  if (!isStrict(deps, options, db)) return undefined;
-  return deps.ring.ownersOf(slot).filter((owner) => !responded.includes(owner));
 }

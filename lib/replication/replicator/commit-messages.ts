@@ -67,7 +67,7 @@ const headerBytes = 16;
 
 /** Copies the encoded records out of their rows. */
 export function encodeCommit(
-  { layout, leaseId, pop, reportsUnseen, isSynced }: CommitHeader,
+  header: CommitHeader,
   rows: readonly OutgoingRecord[],
   flushed: Pick<FlushTimestamps, 'of'>,
   heartbeat: () => void = noop,
@@ -76,12 +76,22 @@ export function encodeCommit(
   for (const record of rows)
     capacity +=
       record.recordKey.storageKey.length + ('row' in record ? record.row : record.bytes).length;
+  return writeCommit(new ByteWriter(capacity), header, rows, flushed, heartbeat).finish();
+}
+
+export function writeCommit(
+  writer: ByteWriter,
+  { layout, leaseId, pop, reportsUnseen, isSynced }: CommitHeader,
+  rows: readonly OutgoingRecord[],
+  flushed: Pick<FlushTimestamps, 'of'>,
+  heartbeat: () => void,
+): ByteWriter {
   const flags =
     (leaseId === 0 ? 0 : commitFlags.hasLease) |
     (pop === undefined ? 0 : commitFlags.hasPop) |
     (reportsUnseen ? commitFlags.reportsUnseen : 0) |
     (isSynced ? commitFlags.isSynced : 0);
-  const writer = new ByteWriter(capacity).byte(flags).varint(layout);
+  writer.byte(flags).varint(layout);
   if (leaseId !== 0) writer.u48(leaseId);
   if (pop !== undefined) writer.bytes(encodePop(pop));
   writer.varint(rows.length);
@@ -91,7 +101,7 @@ export function encodeCommit(
     writer.timestamp(flushed.of(recordKey.db)).lengthPrefixed(recordKey.storageKey);
     writer.lengthPrefixed(bytesOf(record));
   }
-  return writer.finish();
+  return writer;
 }
 
 export function decodeCommits(

@@ -6,7 +6,7 @@
 import { allocPooled, pooledCopy } from '../../base/bytes.ts';
 import { heartbeatMinItems } from '../../base/heartbeat-thresholds.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
-import { Deferred, runWithCallbacks } from '../../base/maybe-promise.ts';
+import { Deferred, noop, runWithCallbacks } from '../../base/maybe-promise.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import { estimateWorkMs } from '../../cluster/transport/busy-periods.ts';
 import type { PeerId, PeerRequest, Transport } from '../../cluster/transport/transport.ts';
@@ -20,6 +20,7 @@ import type { Replica } from '../../storage/replica/replica.ts';
 import type { LeaseGrantor } from '../locks/lease-grantor.ts';
 import { hasUnseenWinner } from '../operations/update-core.ts';
 import type { UnackedPops } from '../pops/unacked-pops.ts';
+import type { UnfencedWrites } from '../quorum/unfenced-writes.ts';
 import type { CommittedRecord, CommittedTransaction } from './commit-messages.ts';
 import { commitStatus, decodeCommits } from './commit-messages.ts';
 
@@ -30,6 +31,7 @@ export interface CommitServiceDeps {
   readonly ring: RingView;
   readonly store: Pick<Store, 'sync'>;
   readonly transport: Pick<Transport, 'announceBusy'>;
+  readonly unfenced: UnfencedWrites;
   readonly unackedPops: Pick<UnackedPops, 'trackReplicated'>;
 }
 
@@ -39,22 +41,29 @@ export function storeCommits(
 ): Deferred<Buffer> {
   const transactions = decodeCommits(body, deps.replica.rows.heartbeat);
   const stored = storeTransactions(deps, from, transactions);
+  stored.listen(() => {
+    const executor = deps.ring.numberOf(from);
+    for (const { records } of transactions) deps.unfenced.add(records, executor);
+  }, noop);
   if (!transactions.some(({ isSynced }) => isSynced)) return stored;
   return stored.then((statuses) => deps.store.sync().then(() => statuses));
 }
 
-/** Resolves with the `commitStatus` of each transaction. `ifFits` refuses those that need too much space. */
+/**
+ * Resolves with the `commitStatus` of each transaction. Those of a proposal that `isChosen` are stored
+ * whatever their layout and size.
+ */
 export function storeTransactions(
   deps: CommitServiceDeps,
   from: PeerId,
   transactions: readonly CommittedTransaction[],
-  ifFits = true,
+  isChosen = false,
 ): Deferred<Buffer> {
   const { replica, transport } = deps;
   let recordCount = 0;
   for (const { records } of transactions) recordCount += records.length;
   transport.announceBusy(estimateWorkMs(recordCount));
-  const message = new IncomingCommits(deps, from, transactions.length, ifFits);
+  const message = new IncomingCommits(deps, from, transactions.length, isChosen);
   if (transactions.length > 1)
     replica.prefetchOf(transactions.map(({ records }) => records[0] as CommittedRecord));
   replica.elements.asRemoteWrite(from, () => {
@@ -69,13 +78,13 @@ class IncomingCommits implements CommitWaiter {
   readonly response: Deferred<Buffer> = new Deferred<Buffer>();
   readonly #deps: CommitServiceDeps;
   readonly #from: PeerId;
-  readonly #ifFits: boolean;
+  readonly #isChosen: boolean;
   readonly #statuses: Buffer;
   /** The transactions that are not committed yet, plus one until all have been started. */
   #awaited: number;
 
-  constructor(deps: CommitServiceDeps, from: PeerId, count: number, ifFits: boolean) {
-    this.#ifFits = ifFits;
+  constructor(deps: CommitServiceDeps, from: PeerId, count: number, isChosen: boolean) {
+    this.#isChosen = isChosen;
     this.#deps = deps;
     this.#from = from;
     this.#statuses = allocPooled(count);
@@ -111,6 +120,7 @@ class IncomingCommits implements CommitWaiter {
 
   #check({ layout, records }: CommittedTransaction): number {
     const { ring } = this.#deps;
+    if (this.#isChosen) return commitStatus.stored;
     if (layout < ring.version) return commitStatus.staleLayout;
     for (const { recordKey } of records)
       if (!ring.isOwner(recordKey.slot)) return commitStatus.refused;
@@ -134,7 +144,7 @@ class IncomingCommits implements CommitWaiter {
         // Ending the lease starts the next writes, which must not count as part of this one.
         if (leaseId !== 0) void Promise.resolve().then(() => applied.resolve());
       };
-      return store.merge(incoming, onApplied, this.#from, this.#ifFits);
+      return store.merge(incoming, onApplied, this.#from, !this.#isChosen);
     };
     const refuse = (error: unknown): void => {
       applied.resolve();

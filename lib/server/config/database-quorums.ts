@@ -38,7 +38,7 @@ export function checkDatabaseQuorums(
   }
 }
 
-const flagDirectives = ['quorum-strict-db', 'sloppy-increments-db'] as const;
+const flagDirectives = ['quorum-strict-db', 'sloppy-increments-db', 'sloppy-reads-db'] as const;
 
 export function databaseFlags(
   config: Config,

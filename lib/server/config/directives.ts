@@ -511,7 +511,7 @@ export const directives: readonly SupportedDirective[] = [
     ...yesNo,
     mutable: true,
     summary:
-      'Keep commands linearizable during failures, and count only owners toward a quorum; no means sloppy quorums with hinted handoff.',
+      'Never go sloppy: fence every write, and refuse requests while most of their owners are unreachable.',
   },
   {
     name: 'quorum-strict-db',
@@ -537,6 +537,23 @@ export const directives: readonly SupportedDirective[] = [
     group: 2,
     mutable: true,
     summary: 'DB yes|no|default: override sloppy-increments for one database.',
+  },
+  {
+    name: 'sloppy-reads',
+    default: 'no',
+    ...yesNo,
+    mutable: true,
+    summary:
+      'Answer reads from the remaining owners while fewer than R are reachable. Replies may be ' +
+      'stale. Has no effect with quorum-strict.',
+  },
+  {
+    name: 'sloppy-reads-db',
+    default: '',
+    ...databaseFlag,
+    group: 2,
+    mutable: true,
+    summary: 'DB yes|no|default: override sloppy-reads for one database.',
   },
   {
     name: 'request-timeout-ms',

@@ -99,6 +99,7 @@ function operationFields({ replica, counts, coordination }: DynamoInfoDeps): Inf
     ['reads', counts.reads],
     ['reads_with_siblings', replica.valueReader.readsWithSiblings],
     ['writes', counts.writes],
+    ['reads_sloppy', counts.readsSloppy],
     ['writes_sloppy', counts.writesSloppy],
     ['writes_sloppy_owner', counts.writesSloppyOwner],
     ['writes_sloppy_fallback', counts.writesSloppyFallback],

@@ -24,10 +24,10 @@ import { LockTable } from '../../replication/locks/lock-table.ts';
 import type { Coordinator } from '../../replication/operations/coordinator.ts';
 import { quorumPolicy } from '../../replication/operations/quorum-policy.ts';
 import { Consensus } from '../../replication/ordered/consensus.ts';
-import { applySection } from '../../replication/pipeline/commit/proposal-draft.ts';
 import { QuorumLoader } from '../../replication/pipeline/load/quorum-loader.ts';
 import { ParticipantService } from '../../replication/pipeline/participant/participant-service.ts';
 import type { WritePipeline } from '../../replication/pipeline/pipeline.ts';
+import { emptyUpdate, KeyRequest } from '../../replication/pipeline/requests/key-request.ts';
 import type { RunCommands } from '../../replication/pipeline/route/forward-service.ts';
 import { ForwardService } from '../../replication/pipeline/route/forward-service.ts';
 import { Forwarder } from '../../replication/pipeline/route/forwarder.ts';
@@ -37,6 +37,7 @@ import { CollectionCatchUp } from '../../replication/reads/catch-up.ts';
 import { DigestReads } from '../../replication/reads/digest-reads.ts';
 import { ElementReads } from '../../replication/reads/element-reads.ts';
 import { answerLeafChecks } from '../../replication/reads/leaf-checks.ts';
+import { applySection } from '../../replication/replicator/chosen-proposals.ts';
 import type { CommitServiceDeps } from '../../replication/replicator/commit-service.ts';
 import { storeCommits } from '../../replication/replicator/commit-service.ts';
 import type { MasterSlots } from '../../replication/scans/master-slots.ts';
@@ -113,6 +114,7 @@ export class Operations {
       ring,
       store,
       transport,
+      unfenced: deps.unfenced,
       unackedPops,
     };
     this.#consensus = new Consensus(deps, (section, executor) =>
@@ -135,6 +137,7 @@ export class Operations {
     );
     this.#transactionService = new TransactionService(deps, {
       grantor,
+      consensus: this.#consensus,
       unackedPops,
     });
   }
@@ -153,6 +156,7 @@ export class Operations {
     this.#transactionService.start();
     this.#waitService.start();
     this.#consensus.start(this.#options.topology, this.#options.requireService);
+    failover.onSilent((member) => this.#transactionService.peerSilent(member));
     failover.start();
   }
 
@@ -220,8 +224,12 @@ export class Operations {
     const options: RingReaderOptions = {
       isNested: origin === 'nested',
       masterSlots: ownSlots,
-      update: ({ db, key }, update) =>
-        this.nestedCoordinator.update(db, key, update, { policy: quorumPolicy(true, 'nowhere') }),
+      writeNothing: (recordKey, r, strict) => {
+        const write = { op: 'update', update: emptyUpdate, options: undefined } as const;
+        const request = new KeyRequest('nested', recordKey, write, undefined, r);
+        request.policy = quorumPolicy(strict, 'nowhere');
+        return this.#pipeline.submit(request);
+      },
     };
     const deps: NodeCoordinatorDeps = {
       locator,

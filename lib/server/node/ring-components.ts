@@ -40,7 +40,9 @@ import { Failover } from '../../replication/ordered/failover.ts';
 import { Throttle } from '../../replication/pipeline/admit/throttle.ts';
 import { DamageTracker } from '../../replication/quorum/damage-tracker.ts';
 import { ExpiryBarrier } from '../../replication/quorum/expiry-barrier.ts';
+import { PendingCommits } from '../../replication/quorum/pending-commits.ts';
 import { SloppyWriteTracker } from '../../replication/quorum/sloppy-write-tracker.ts';
+import { UnfencedWrites } from '../../replication/quorum/unfenced-writes.ts';
 import { UnreplicatedTransactions } from '../../replication/quorum/unreplicated-transactions.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import { deletedRecordsCounter } from '../../storage/records/counters.ts';
@@ -295,6 +297,8 @@ function assembleComponents(deps: RingComponentsDeps, created: CreatedComponents
       isResuming: () => created.leadership.isResuming,
       cutoffMs: () => busy.cutoffMs(system.clock.monotonicMs()) - settings().timeoutMs,
     }),
+    pendingCommits: new PendingCommits(),
+    unfenced: new UnfencedWrites(),
     unreplicated: new UnreplicatedTransactions(),
     expiries: new ExpiryBarrier(system, () => ringClock.spreadMs),
     hedge: new TimeoutQueue(system, () => hedgeMs),

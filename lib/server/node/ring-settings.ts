@@ -33,13 +33,15 @@ class Settings implements OperationSettings {
     const sizes = databaseQuorums(config);
     const strict = databaseFlags(config, 'quorum-strict-db');
     const increments = databaseFlags(config, 'sloppy-increments-db');
+    const reads = databaseFlags(config, 'sloppy-reads-db');
     const quorumOf = (db: number): Quorum =>
       capQuorum(sizes.get(db) ?? defaultQuorum(config, replicationFactor), ring, {
         strict: strict.get(db) ?? config.flag('quorum-strict'),
         sloppyIncrements: increments.get(db) ?? config.flag('sloppy-increments'),
+        sloppyReads: reads.get(db) ?? config.flag('sloppy-reads'),
       });
     this.#defaultQuorum = quorumOf(-1);
-    const overridden = [...sizes.keys(), ...strict.keys(), ...increments.keys()];
+    const overridden = [...sizes.keys(), ...strict.keys(), ...increments.keys(), ...reads.keys()];
     this.#byDb = new Map(overridden.map((db) => [db, quorumOf(db)]));
   }
 
@@ -73,6 +75,8 @@ const watchedDirectives = [
   'quorum-strict-db',
   'sloppy-increments',
   'sloppy-increments-db',
+  'sloppy-reads',
+  'sloppy-reads-db',
   'proto-max-bulk-len',
   'sibling-limit',
 ];
@@ -104,7 +108,7 @@ function defaultQuorum(config: Config, replicationFactor: number): Pick<Quorum, 
 function capQuorum(
   { r, w }: Pick<Quorum, 'r' | 'w'>,
   { n, layouts }: RingShape,
-  { strict, sloppyIncrements }: FailureSettings,
+  { strict, sloppyIncrements, sloppyReads }: FailureSettings,
 ): Quorum {
   const largestN = Math.max(...layouts.map((layout) => layout.n));
   return {
@@ -114,5 +118,6 @@ function capQuorum(
     configuredW: w,
     strict,
     sloppyIncrements,
+    sloppyReads,
   };
 }

@@ -126,6 +126,14 @@ export function resolveProvisional(current: CurrentRecord): Resolution {
   return { record: withKeyTime(resolved, 'resolved', dot.timestamp), hasWrongType };
 }
 
+/** True if the unresolved collection may contain elements that `resolveProvisional` would remove. */
+export function mayShowRemovedElements({ elements, nowMs, record }: CurrentRecord): boolean {
+  const shown = visibleSibling(record, nowMs);
+  if (shown?.kind !== siblingKind.collection) return false;
+  const outcome = replay(record, elements, nowMs);
+  return outcome?.type !== typeOf(shown) || outcome.expiredUpTo > 0;
+}
+
 /** An overwrite is valid on any type, and so is any write after the expiry. */
 function hasWriteOfWrongType(
   record: Record,

@@ -23,7 +23,7 @@ function createHarness() {
   let sequence = 0;
   const ticketFor = (slots: readonly number[]): RerouteTicket => {
     sequence += 1;
-    const coordinators = { executorOf: () => ring.coordinator };
+    const coordinators = { isInDoubt: () => false, executorOf: () => ring.coordinator };
     return { coordinators, sequence, slots, sinceMs: time.system().clock.monotonicMs() };
   };
   const send = (ticket: RerouteTicket): Deferred<void> => {

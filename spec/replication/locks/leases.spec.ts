@@ -18,6 +18,7 @@ import {
 import { LeaseClient } from '../../../lib/replication/locks/leases.ts';
 import { LockTable } from '../../../lib/replication/locks/lock-table.ts';
 import { announcedCoordinators } from '../../../lib/replication/quorum/routes.ts';
+import { UnfencedWrites } from '../../../lib/replication/quorum/unfenced-writes.ts';
 import { KeyLocator } from '../../../lib/storage/records/record-key.ts';
 import { ManualTime } from '../../support/manual-time.ts';
 import { ReplicationHarness } from '../replication-harness.ts';
@@ -96,6 +97,7 @@ describe('a granted lease', () => {
       settings,
       leadership,
       inFlight: new InFlight(),
+      unfenced: new UnfencedWrites(),
       ring: { version: 1, numberOf: () => 1, coordinatorOf: () => 0 },
       replica: { staging: { settled: () => undefined } },
       transport: {
@@ -103,7 +105,10 @@ describe('a granted lease', () => {
         handle: (kind: number, handler: PeerRequestHandler) => handlers.set(kind, handler),
       },
     } as unknown as ConstructorParameters<typeof TransactionService>[0];
-    const shared = { grantor: new LeaseGrantor(deps, locks) };
+    const shared = {
+      grantor: new LeaseGrantor(deps, locks),
+      consensus: { yieldSlots: () => undefined },
+    };
     new TransactionService(deps, shared as unknown as SharedTransactionState).start();
     const request = (kind: number, body: Buffer) =>
       handlers.get(kind)?.({ from: 'n2', fromHost: 'n2', ageMs: 0, sendPart: () => {}, body });
@@ -151,7 +156,9 @@ describe('an acquired lease', () => {
       call: (_: string, kind: number) => {
         sent.push(kind);
         const response = new Deferred<Buffer>();
-        response.resolve(encodeLeaseResponse({ waitedMs: 0, extraMs: 0 }));
+        response.resolve(
+          encodeLeaseResponse({ waitedMs: 0, extraMs: 0, hasUnfencedWrites: false }),
+        );
         return response;
       },
       flush: () => void sent.push('flush'),

@@ -57,7 +57,7 @@ describe('Proposer', () => {
     const deps = {
       self: 0,
       system: { clock: { monotonicMs: () => 0 }, timers: { after: () => undefined } },
-      acceptor: { core: { promised: () => 0 } },
+      acceptor: { core: { floor: 0, promised: () => 0 } },
       layout: () => 1,
       votersOf: (slot: number) => voters[slot],
       call: (member: number, { claim }: { claim: { ballots: number[] } }) => {

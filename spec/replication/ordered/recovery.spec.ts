@@ -41,6 +41,8 @@ function createNodes(owners: readonly (readonly number[])[]) {
       layout: () => 1,
       votersOf: (slot) => voters[slot] ?? [],
       canRecoverSeparately: () => true,
+      hasQuorum: () => true,
+      nearest: (members, asked) => members.find((member) => !asked.includes(member)),
       call: (member, request) => call(self, member, request),
       settle: (member, id) => acceptors[member]?.settle(id),
     });

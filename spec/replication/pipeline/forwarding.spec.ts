@@ -35,6 +35,7 @@ describe('forwarding', () => {
   const run = (start: () => unknown): Promise<string> => harness.time.run(outcomeOf(start));
 
   it('sends one message per coordinator for all requests of a tick', async () => {
+    harness.isUnfenced = true;
     const keys = Array.from({ length: 30 }, (_, at) => recordKeyOf(`k${at}`));
     const { operations } = origin;
     const writes = keys.map((one, at) =>
@@ -46,6 +47,7 @@ describe('forwarding', () => {
   });
 
   it('does not let a slow or failed request affect the others in its message', async () => {
+    harness.isUnfenced = true;
     const slow = new Deferred<Buffer>();
     coordinator.runCommands = (commands) => {
       if (`${commands}` === 'bad') throw new RedisError('ERR not this one');
@@ -87,6 +89,7 @@ describe('forwarding', () => {
   });
 
   it('reports UNCERTAIN when a result or a whole reply cannot be decoded', async () => {
+    harness.isUnfenced = true;
     const remote = { encode: () => Buffer.of(99), decode: (reply: Buffer) => decodeReply(reply) };
     const start = () =>
       origin.operations.transactions.run(

@@ -68,6 +68,7 @@ describe('a plain SET', () => {
       [50, 'theirs'],
     ] as const) {
       const harness = await ReplicationHarness.of(1, 'abc');
+      harness.isUnfenced = true;
       const dot = { actor: 1, timestamp: timestampFromMs(harness.time.wallMs + laterMs) + 1 };
       const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from('theirs'))] };
       for (const name of ['b', 'c']) await harness.node(name).mergeRecord(recordKey, record);
@@ -81,6 +82,7 @@ describe('a plain SET', () => {
   it('skips the second round and returns UNCERTAIN if the coordinator has stalled', async () => {
     const recordKey = recordKeyOf('k', 0);
     const harness = await ReplicationHarness.of(1, 'abc');
+    harness.isUnfenced = true;
     const dot = { actor: 1, timestamp: timestampFromMs(harness.time.wallMs + 5) + 1 };
     const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from('theirs'))] };
     for (const name of ['b', 'c']) await harness.node(name).mergeRecord(recordKey, record);

@@ -70,6 +70,7 @@ describe('the write pipeline', () => {
   });
 
   it('stores queued edits of a string as one write, and gives each its own result', async () => {
+    harness.isUnfenced = true;
     const release = await holdKey(harness, recordKey);
     const store = peer.handlers.get(peerKinds.commit);
     let commits = 0;
@@ -100,6 +101,7 @@ describe('the write pipeline', () => {
   });
 
   it('reports every edit as UNCERTAIN when their shared write misses its quorum', async () => {
+    harness.isUnfenced = true;
     const release = await holdKey(harness, recordKey);
     silence(peerKinds.commit, peerKinds.replicate);
     const outcomes = [1, 2, 3].map(() => outcomeOf(() => executeOn(node, recordKey, increment)));
@@ -109,6 +111,7 @@ describe('the write pipeline', () => {
   });
 
   it('gives a large commit more time', async () => {
+    harness.isUnfenced = true;
     silence(peerKinds.commit);
     expect(await timed(() => writeFields(1000))).to.equal('UNCERTAIN after 3');
   });
@@ -123,6 +126,7 @@ describe('the write pipeline', () => {
 
   for (const [stage, kinds] of [
     ['route', [peerKinds.forward]],
+    ['claim', [peerKinds.consensus]],
     ['load', [peerKinds.checkLeaves, peerKinds.compare, peerKinds.read]],
     ['commit', [peerKinds.commit, peerKinds.replicate]],
   ] as const) {
@@ -130,6 +134,7 @@ describe('the write pipeline', () => {
       const saved = [...harness.nodes.values()].map(
         ({ handlers }) => [handlers, [...handlers]] as const,
       );
+      harness.isUnfenced = stage === 'load' || stage === 'commit';
       silence(...kinds);
       const start = () => peer.operations.coordinator.update(0, key, increment);
       // More requests than the throttle has permits.

@@ -185,6 +185,7 @@ describe('a ring transaction', () => {
 
   it('shares one commit message per owner with the rest of its batch, unless the writes are large', async () => {
     const harness = await ReplicationHarness.of(1, 'abc');
+    harness.isUnfenced = true;
     const { recordKey, isCoordinator } = locateKey(harness);
     const nodes = [...harness.nodes.values()];
     const transactions = transactionsOf(nodes.find(isCoordinator) as ReplicationTestNode);
@@ -219,6 +220,7 @@ describe('a ring transaction', () => {
 
   it('shares a commit message with its batch even if it popped elements', async () => {
     const harness = await ReplicationHarness.of(1, 'abc');
+    harness.isUnfenced = true;
     const { isCoordinator } = locateKey(harness);
     const nodes = [...harness.nodes.values()];
     const transactions = transactionsOf(nodes.find(isCoordinator) as ReplicationTestNode);
@@ -272,6 +274,7 @@ describe('a ring transaction', () => {
 
   it('writes back the value of a failed commit before revealing it', async () => {
     const harness = await ReplicationHarness.of(1, 'abc');
+    harness.isUnfenced = true;
     const { recordKey } = locateKey(harness);
     const [first, ...others] = ownersOf(harness, recordKey);
     let isRefusing = true;

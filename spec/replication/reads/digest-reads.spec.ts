@@ -26,7 +26,13 @@ function readAll(
   r: number,
 ): Promise<readonly (VisibleValue | undefined)[]> {
   const reads = new DigestReads(deps);
-  return harness.time.run(Promise.all(recordKeys.map((recordKey) => reads.read(recordKey, r))));
+  return harness.time.run(
+    Promise.all(
+      recordKeys.map(async (recordKey) =>
+        deps.expiries.confirmValue(await reads.read(recordKey, r)),
+      ),
+    ),
+  );
 }
 
 /** Returns the value that GET would return for `record`. */

@@ -66,7 +66,15 @@ export class LocalTransactionHarness {
     const locks = new LockTable();
     const isSingleNode = (): boolean => this.isSingleNode;
     const reader = new SingleNodeReader(replica, scanner, counts, {
-      quorum: () => ({ n: 1, r: 1, w: 1, configuredW: 1, strict: false, sloppyIncrements: false }),
+      quorum: () => ({
+        n: 1,
+        r: 1,
+        w: 1,
+        configuredW: 1,
+        strict: false,
+        sloppyIncrements: false,
+        sloppyReads: false,
+      }),
       nodeName: () => 'n1',
       layout: () => 1,
       partitions: 1024,
@@ -82,6 +90,7 @@ export class LocalTransactionHarness {
         singleNode: reader,
         ring: Object.assign(reader, {
           isAvailableGroup: () => false,
+          areFenced: () => false,
           readGroup: () => [],
           raceGroupRead: () => expect.fail('a single node has no groups'),
         }),

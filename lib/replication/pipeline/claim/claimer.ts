@@ -3,15 +3,13 @@
  * slots, and answers the requests that an earlier attempt has committed (rule: receipts).
  */
 
-import { assert } from '../../../base/assert.ts';
 import { NotCoordinator, RedisError } from '../../../base/errors.ts';
 import { runWithCallbacks } from '../../../base/maybe-promise.ts';
 import type { System } from '../../../base/runtime/interfaces.ts';
-import { TransientMap } from '../../../base/transient-map.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import { majorityOf } from '../../../cluster/membership/paxos.ts';
+import type { Store } from '../../../storage/engine/store.ts';
 import { distinctSlots } from '../../../storage/records/record-key.ts';
-import type { Replica } from '../../../storage/replica/replica.ts';
 import type { LockTable } from '../../locks/lock-table.ts';
 import type { OperationCounts } from '../../operations/operation-counts.ts';
 import type { RequestId, RequestIdentity } from '../../operations/request-identity.ts';
@@ -22,31 +20,30 @@ import type { OwnerSets } from '../../ordered/election-core.ts';
 import { isQuorum } from '../../ordered/election-core.ts';
 import { proposalReceiptId } from '../../ordered/payload.ts';
 import type { Election, ElectionRequest } from '../../ordered/proposer.ts';
+import { noLookUps } from '../../ordered/proposer.ts';
 import type { Receipt } from '../../ordered/receipt-log.ts';
 import { decodeReceipts } from '../../ordered/receipt-log.ts';
 import { RoundFailure } from '../../ordered/round.ts';
 import type { SlotHoldings } from '../../ordered/slot-holdings.ts';
-import type { DamageTracker } from '../../quorum/damage-tracker.ts';
-import type { OperationSettings, TermsView } from '../../quorum/deps.ts';
-import type { PendingCommits } from '../../quorum/pending-commits.ts';
+import type { OperationSettings } from '../../quorum/deps.ts';
 import { tooFewReplicasError, uncertainWriteError } from '../../quorum/quorum-errors.ts';
+import { hasRemoteKeys } from '../../quorum/routes.ts';
 import type { Batch } from '../requests/batch.ts';
-import { needsDirectCommit } from '../requests/ordering.ts';
+import { mayGoUnfenced, needsDirectCommit, needsNoFence } from '../requests/ordering.ts';
+import { mayBeSloppy } from '../requests/sloppy-quorum.ts';
+import { storageRefusal } from '../requests/storage-refusal.ts';
 import type { Doubt, WriteRequest } from '../requests/write-request.ts';
-import { OrderedState } from './ordered-state.ts';
+import type { ClaimLocks, OrderedState } from './ordered-state.ts';
 
 export interface ClaimerDeps {
   readonly consensus: Consensus;
   readonly counts: OperationCounts;
-  readonly damage: DamageTracker;
   readonly holdings: SlotHoldings;
-  readonly pendingCommits: Pick<PendingCommits, 'failures'>;
-  readonly replica: Replica;
   readonly ring: RingView;
   readonly settings: () => OperationSettings;
   readonly claimed: LockTable;
+  readonly store: Pick<Store, 'rejection'>;
   readonly system: System;
-  readonly terms: TermsView;
 }
 
 /**
@@ -55,118 +52,110 @@ export interface ClaimerDeps {
  */
 const youngMs = 500;
 const maxBackoffMs = 40;
+/** A majority that has answered within this time is assumed to answer the next proposal too. */
+const recentAnswerMs = 10;
+const blockedMessage =
+  'CLUSTERDOWN an earlier transaction on this slot waits for unreachable nodes; nothing was written';
 
 interface Candidate {
-  readonly batch: Batch;
-  readonly slots: readonly number[];
-  readonly onClaimed: () => void;
+  readonly state: OrderedState;
   /** The requests whose receipts are looked up. */
   doubtful: readonly WriteRequest[];
   failures: number;
 }
 
-export class Claimer {
+export class Claimer implements ClaimLocks {
   readonly #deps: ClaimerDeps;
-  readonly #states = new TransientMap<Batch, OrderedState>();
+  readonly #onClaimed: (batch: Batch) => void;
   /**
    * Batches that await an election, grouped by owners so that each group needs one prepare round.
    */
   readonly #candidates = new Map<OwnerSets, Candidate[]>();
 
-  constructor(deps: ClaimerDeps) {
+  constructor(deps: ClaimerDeps, onClaimed: (batch: Batch) => void) {
     this.#deps = deps;
+    this.#onClaimed = onClaimed;
   }
 
   /** Leases from different grantors can overlap, so a local lock keeps batches from sharing a ballot. */
-  claim(batch: Batch, onClaimed: () => void): void {
+  claim(state: OrderedState): void {
+    state.batch.claim = state;
+    this.#deps.claimed.acquire(state);
+  }
+
+  unlock(state: OrderedState): void {
+    this.#deps.claimed.release(state);
+  }
+
+  onLocked(state: OrderedState): void {
+    const { consensus, holdings, ring } = this.#deps;
+    const { batch, slots } = state;
+    state.layout = ring.version;
+    state.ballots = this.#heldBallots(batch, slots);
+    if (state.ballots.includes(0) || batch.requests.some(this.#isDoubtful))
+      this.#enqueue({ state, doubtful: [], failures: 0 });
+    else if (!this.#mustConfirmFirst(state)) this.#onClaimed(batch);
+    else
+      consensus.proposer.confirm(state).listen(
+        () => this.#onClaimed(batch),
+        () => {
+          holdings.release(slots);
+          this.#enqueue({ state, doubtful: [], failures: 0 });
+        },
+      );
+  }
+
+  /** Adds the batch's new slots to its claim. Resolves with false on contention. */
+  async extend(state: OrderedState): Promise<boolean> {
     const { claimed } = this.#deps;
-    const lockIds = distinctSlots(batch.recordKeys);
-    batch.unclaim = () => {
-      this.#states.delete(batch);
-      claimed.release({ lockIds });
-    };
-    claimed.acquire({
-      lockIds,
-      awaitedLocks: 0,
-      onLocked: () =>
-        this.#claimLocked({ batch, slots: lockIds, onClaimed, doubtful: [], failures: 0 }),
-    });
-  }
-
-  /** Returns the ballots and the uncommitted writes of a batch that has been claimed. */
-  stateOf(batch: Batch): OrderedState {
-    const state = this.#states.get(batch);
-    assert(state !== undefined, 'an ordered batch must be claimed before it loads');
-    return state;
-  }
-
-  /** Adds slots to the claim of a batch that has written nothing. Resolves with false on contention. */
-  async extend(batch: Batch): Promise<boolean> {
-    const { claimed, consensus, counts } = this.#deps;
-    const { recordKeys, unclaim } = batch;
-    const ordered = this.stateOf(batch);
-    const held = new Set(ordered.claim.slots);
-    const slots = distinctSlots(recordKeys).filter((slot) => !held.has(slot));
-    if (slots.length > 0 && !claimed.areFree(slots)) return false;
+    const { batch } = state;
+    const held = new Set(state.slots);
+    const slots = distinctSlots(batch.recordKeys).filter((slot) => !held.has(slot));
+    if (!claimed.areFree(slots)) return false;
     void claimed.lock(slots);
-    batch.unclaim = () => {
-      unclaim?.();
+    const ballots = this.#heldBallots(batch, slots);
+    const missing = slots.filter((_, at) => ballots[at] === 0);
+    const won =
+      missing.length === 0 ? undefined : await this.#win({ ...noLookUps, slots: missing });
+    // The batch may have timed out during the election.
+    if (
+      won instanceof RoundFailure ||
+      state.isReleased ||
+      (won?.claim.layout ?? state.layout) !== state.layout
+    ) {
       claimed.release({ lockIds: slots });
-    };
-    let claim: Claim = { layout: ordered.claim.layout, slots, ballots: [] };
-    try {
-      if (slots.length > 0)
-        ({ claim } = await consensus.proposer.elect({
-          slots,
-          retriedSlots: [],
-          lookUps: [],
-          lookBackMs: 0,
-        }));
-    } catch (error) {
-      if (!(error instanceof RoundFailure)) throw error;
-      counts.electionsFailed += 1;
       return false;
     }
-    counts.slotElections += slots.length;
-    const { layout } = claim;
-    const ballots = [...ordered.claim.ballots, ...claim.ballots];
-    // The batch may have timed out during the election.
-    if (!this.#states.has(batch)) return false;
-    this.#states.set(
-      batch,
-      new OrderedState({ layout, slots: [...held, ...slots], ballots }, false),
-    );
-    return layout === ordered.claim.layout;
+    const ballotOf = won && ballotsBySlot(won.claim);
+    state.slots = [...held, ...slots];
+    state.ballots = [
+      ...state.ballots,
+      ...slots.map((slot, at) => ballotOf?.get(slot) ?? ballots[at] ?? 0),
+    ];
+    return true;
   }
 
-  #proceed({ batch, onClaimed }: Candidate, claim: Claim, isComplete: boolean): void {
-    this.#states.set(batch, new OrderedState(claim, isComplete));
-    onClaimed();
-  }
-
-  #claimLocked(candidate: Candidate): void {
-    const { batch, slots } = candidate;
-    const { consensus, holdings, ring } = this.#deps;
-    const generation = this.#generation();
-    const ballots = slots.map((slot) => holdings.ballotOf(slot, generation));
-    // A grantor may have direct commits that this node has not received yet.
-    const isHeld = !ballots.includes(0) && !batch.lease?.id && consensus.hasQuorum(slots);
-    if (isHeld && !batch.requests.some(this.#isDoubtful))
-      this.#proceed(candidate, { layout: ring.version, slots, ballots }, true);
-    else this.#enqueue(candidate);
-  }
-
-  /** Increases whenever this node may have missed a direct commit or lost a record. */
-  #generation(): number {
-    const { damage, pendingCommits, replica, ring, terms } = this.#deps;
-    return (
-      ring.changes +
-      terms.changes +
-      damage.count +
-      pendingCommits.failures +
-      replica.actors.renewals
+  /**
+   * Only an owner learns of other nodes' elections. Direct commits on a grantor call for an election,
+   * which shows whether they have arrived here.
+   */
+  #heldBallots({ lease }: Batch, slots: readonly number[]): readonly number[] {
+    const { holdings, ring } = this.#deps;
+    if (lease === undefined && slots.length === 1) return [holdings.ballotOf(slots[0] ?? 0)];
+    return slots.map((slot) =>
+      ring.isOwner(slot) && lease?.hasUnfencedWrites !== true ? holdings.ballotOf(slot) : 0,
     );
   }
+
+  /** A write that has been proposed to failed owners can no longer go sloppy (rule: going sloppy). */
+  #mustConfirmFirst({ batch, slots }: OrderedState): boolean {
+    const { consensus, ring } = this.#deps;
+    if (!hasRemoteKeys(ring) || !batch.requests.some(this.#mayGoSloppy)) return false;
+    return !consensus.hasHeardMajority(slots, recentAnswerMs);
+  }
+
+  readonly #mayGoSloppy = (request: WriteRequest): boolean =>
+    request.access === 'modify' && !request.isReadOnly && mayBeSloppy(this.#deps, request);
 
   /** True if another attempt of the request may have been committed. */
   readonly #isDoubtful = ({
@@ -184,7 +173,7 @@ export class Claimer {
 
   #enqueue(candidate: Candidate): void {
     const { consensus, ring, system } = this.#deps;
-    const { batch, slots } = candidate;
+    const { batch, slots } = candidate.state;
     if (!batch.requests.some(({ isPending }) => isPending)) batch.finish();
     else if (!batch.localKeys.every(({ slot }) => ring.isOwner(slot))) {
       for (const request of batch.requests) request.fail(new NotCoordinator());
@@ -206,50 +195,61 @@ export class Claimer {
     for (const candidates of groups) void this.#elect(candidates);
   };
 
-  async #elect(candidates: readonly Candidate[]): Promise<void> {
-    const { consensus, counts, holdings, ring, system } = this.#deps;
-    const generation = this.#generation();
-    let election: Election;
+  async #win(request: ElectionRequest): Promise<Election | RoundFailure> {
+    const { consensus, counts, holdings, ring } = this.#deps;
+    const generation = holdings.generation();
     try {
-      election = await consensus.proposer.elect(this.#electionFor(candidates));
+      const election = await consensus.proposer.elect(request);
+      counts.slotElections += request.slots.length;
+      holdings.record(election, election.votes.get(ring.self), generation);
+      return election;
     } catch (error) {
       if (!(error instanceof RoundFailure)) throw error;
       counts.electionsFailed += 1;
+      return error;
+    }
+  }
+
+  async #elect(candidates: readonly Candidate[]): Promise<void> {
+    const election = await this.#win(this.#electionFor(candidates));
+    if (election instanceof RoundFailure) {
+      const blocked = new Set(election.blockedSlots);
       for (const candidate of candidates) {
-        if (error.isRefused) this.#giveUp(candidate, true);
+        if (election.isRefused || this.#deps.store.rejection) this.#giveUp(candidate, true);
+        else if (candidate.state.slots.some((slot) => blocked.has(slot))) this.#bypass(candidate);
         else this.#retry(candidate);
       }
       return;
     }
     const { claim, votes } = election;
-    counts.slotElections += claim.slots.length;
-    holdings.record(election, votes.get(ring.self), consensus.voters.of, {
-      generation,
-      nowMs: system.clock.monotonicMs(),
-    });
-    const ballots = new Map(claim.slots.map((slot, at) => [slot, claim.ballots[at] ?? 0]));
+    const ballots = ballotsBySlot(claim);
     const found = [...votes.values()].flatMap((vote) => decodeReceipts(vote.receipts));
     const receipts = new Map(found.map((receipt) => [requestIdText(receipt), receipt]));
     for (const candidate of candidates) {
-      const { batch, doubtful, slots } = candidate;
+      const { doubtful, state } = candidate;
+      const { batch, slots } = state;
       // The votes may reveal retries that this node did not know of.
       if (
+        claim.layout !== state.layout ||
         batch.requests.some((request) => this.#isDoubtful(request) && !doubtful.includes(request))
       ) {
         this.#enqueue(candidate);
         continue;
       }
+      if (doubtful.some((request) => this.#awaitsVoter(request, receipts, election))) {
+        this.#retry(candidate);
+        continue;
+      }
       for (const request of doubtful) this.#resolveDoubt(request, doubtful, receipts, election);
-      const isComplete = batch.localKeys.every(
-        ({ slot }) => holdings.ballotOf(slot, generation) !== 0,
-      );
-      if (!isComplete) counts.incompleteLoads += 1;
-      const own = {
-        layout: claim.layout,
-        slots,
-        ballots: slots.map((slot) => ballots.get(slot) ?? 0),
-      };
-      this.#proceed(candidate, own, isComplete);
+      // A replayed request may still be waiting for its last copies, and must not execute again.
+      const left = batch.requests.filter(({ hasExecuted }) => !hasExecuted);
+      if (left.length === 0) {
+        batch.finish();
+        continue;
+      }
+      if (left.length < batch.requests.length) batch.restart(left);
+      state.ballots = slots.map((slot, at) => ballots.get(slot) ?? state.ballots[at] ?? 0);
+      this.#onClaimed(batch);
     }
   }
 
@@ -260,9 +260,13 @@ export class Claimer {
     const lookUps: RequestId[] = [];
     let sinceMs = nowMs;
     for (const candidate of candidates) {
-      const { requests } = candidate.batch;
-      for (const slot of candidate.slots) slots.add(slot);
-      candidate.doubtful = requests.filter(this.#isDoubtful);
+      const { state } = candidate;
+      candidate.doubtful = state.batch.requests.filter(this.#isDoubtful);
+      state.layout = this.#deps.ring.version;
+      state.ballots = this.#heldBallots(state.batch, state.slots);
+      const needsAll = candidate.doubtful.length > 0 || !state.ballots.includes(0);
+      for (const [at, slot] of state.slots.entries())
+        if (needsAll || state.ballots[at] === 0) slots.add(slot);
       for (const request of candidate.doubtful) {
         const { doubts = [], identity } = request;
         if (identity !== undefined) lookUps.push(identity);
@@ -274,6 +278,22 @@ export class Claimer {
     return { slots: [...slots], retriedSlots, lookUps, lookBackMs: nowMs - sinceMs };
   }
 
+  /** True if only an owner that has not voted, but is not down yet, can tell the request's outcome. */
+  #awaitsVoter(
+    request: WriteRequest,
+    receipts: ReadonlyMap<string, Receipt>,
+    election: Election,
+  ): boolean {
+    const { ring } = this.#deps;
+    const { doubts, identity, isPending, slots } = request;
+    if (!isPending || (doubts === undefined && identity?.attempt === 0)) return false;
+    if (identity !== undefined && receipts.has(requestIdText(identity))) return false;
+    const isAwaited = (owner: number): boolean => !election.votes.has(owner) && !ring.isDown(owner);
+    return (
+      !this.#areReceiptsComplete(request, election) && ring.ownersOf(slots[0] ?? 0).some(isAwaited)
+    );
+  }
+
   /** Ends the request, unless it is certain that no attempt has been committed. */
   #resolveDoubt(
     request: WriteRequest,
@@ -282,7 +302,7 @@ export class Claimer {
     election: Election,
   ): void {
     const { doubts, identity } = request;
-    if (!request.isPending) return;
+    if (!request.isPending || request.hasExecuted) return;
     const own = doubts?.find(({ proposalId }) =>
       receipts.has(requestIdText(proposalReceiptId(proposalId))),
     );
@@ -306,8 +326,8 @@ export class Claimer {
     const needed = Math.min(request.w ?? w, n);
     counts.receiptsReplayed += 1;
     request.retryState().isFinal = true;
-    if (needed > majorityOf(n)) request.abandon(uncertainWriteError(majorityOf(n), needed));
-    else if (own !== undefined) own.execution.resolve();
+    if (own !== undefined) own.complete();
+    else if (needed > majorityOf(n)) request.abandon(uncertainWriteError(majorityOf(n), needed));
     else if (receipt?.kind === 'error') request.abandon(new RedisError(receipt.bytes.toString()));
     else if (receipt?.kind !== 'result')
       request.abandon(new RedisError('UNCERTAIN the request was executed, but its reply was lost'));
@@ -327,6 +347,8 @@ export class Claimer {
     const { doubts, identity, recordKeys } = request;
     const ageMs = system.clock.monotonicMs() - doubtSinceMs(request);
     if (doubts === undefined && identity?.attempt === 0 && ageMs < youngMs) return true;
+    // The retry of a plain SET may repeat it in any case.
+    if (identity?.attempt === 1 && mayGoUnfenced(this.#deps, request)) return true;
     if (((identity ?? doubts?.[0])?.layout ?? 0) < ring.oldest) return false;
     return isQuorum(
       consensus.voters.of(recordKeys[0]?.slot ?? 0),
@@ -342,20 +364,38 @@ export class Claimer {
     timers.after(delayMs, () => this.#enqueue(candidate));
   }
 
+  /** An open proposal on the slots waits for other owners. Only sloppy requests can go on meanwhile. */
+  #bypass({ state: { batch } }: Candidate): void {
+    for (const request of batch.requests) {
+      const isSloppy = request.access === 'overwrite' || request.policy.sloppy !== 'nowhere';
+      request.fail(
+        isSloppy && needsNoFence(this.#deps, request)
+          ? needsDirectCommit
+          : new RedisError(blockedMessage),
+      );
+    }
+    batch.finish();
+  }
+
   /** Without a majority, the requests are refused. */
-  #giveUp({ batch, slots }: Candidate, isRefused: boolean): void {
-    const { ring } = this.#deps;
+  #giveUp({ state: { batch, slots } }: Candidate, isRefused: boolean): void {
+    const { ring, store } = this.#deps;
     const reachable = Math.min(...slots.map((slot) => ring.countWritable(ring.ownersOf(slot))));
     const needed = majorityOf(ring.n);
     for (const request of batch.requests) {
       // Owners with failed disks cannot vote, but still serve reads.
       const mayRead = request.isReadOnly && (isRefused || !ring.acceptsWrites(ring.self));
-      request.fail(
-        mayRead ? needsDirectCommit : tooFewReplicasError(needed, Math.min(reachable, needed - 1)),
-      );
+      if (mayRead) request.fail(needsDirectCommit);
+      else if (store.rejection)
+        request.fail(storageRefusal(ring, request, slots[0] ?? 0, store.rejection));
+      else request.fail(tooFewReplicasError(needed, Math.min(reachable, needed - 1)));
     }
     batch.finish();
   }
+}
+
+function ballotsBySlot({ slots, ballots }: Claim): ReadonlyMap<number, number> {
+  return new Map(slots.map((slot, at) => [slot, ballots[at] ?? 0]));
 }
 
 function doubtSinceMs({ doubts, identity }: WriteRequest): number {

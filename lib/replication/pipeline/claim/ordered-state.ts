@@ -1,5 +1,5 @@
 /**
- * The writes of a batch between their execution and their ordered commit. They stay out of the
+ * The ballots of a batch, and its writes between their execution and their commit. These stay out of the
  * store until they are chosen (rule: only committed records), and the batch keeps its locks.
  * Cached collections are changed in place meanwhile, which only the lock holder can see.
  */
@@ -7,28 +7,61 @@
 import { maxBorrowedBytes, pooledCopy } from '../../../base/bytes.ts';
 import { storedCollectionKind } from '../../../storage/records/meta-row.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
-import { topLevelKeyId } from '../../../storage/records/record-key.ts';
+import { distinctSlots, topLevelKeyId } from '../../../storage/records/record-key.ts';
 import type { StagedRow } from '../../../storage/replica/record-store.ts';
+import type { LockRequest } from '../../locks/lock-table.ts';
 import type { Claim } from '../../ordered/acceptor-core.ts';
+import type { Batch } from '../requests/batch.ts';
 
 /** Marks a collection whose cached copy lacks some uncommitted changes. */
 const notCached = {};
 
-export class OrderedState {
-  readonly claim: Claim;
-  /** True if the local replica has all data of the slots, so that the load needs no quorum. */
-  readonly isComplete: boolean;
+const none: readonly never[] = [];
+
+/** The claim stage, which locks a batch's slots against this node's other batches. */
+export interface ClaimLocks {
+  onLocked(state: OrderedState): void;
+  unlock(state: OrderedState): void;
+}
+
+export class OrderedState implements Claim, LockRequest {
+  readonly batch: Batch;
+  layout = 0;
+  slots: readonly number[];
+  /** While the batch is being claimed, 0 marks a slot that needs an election. */
+  ballots: readonly number[] = none;
+  awaitedLocks = 0;
+  isReleased = false;
+  /** The slots for which the load has relied on this node being complete. */
+  trustedSlots: number[] = [];
+  readonly #claims: ClaimLocks;
   /** The size of all rows added so far. */
   bytes = 0;
-  #rows: readonly StagedRow[] = [];
+  #rows: readonly StagedRow[] = none;
   /** Replaces `#rows` once a second transaction needs them. In the order of the last writes. */
   #rowsById: Map<string, StagedRow> | undefined;
   /** The cached collections that hold changes, by key id. */
   #collections: Map<string, object> | undefined;
 
-  constructor(claim: Claim, isComplete: boolean) {
-    this.claim = claim;
-    this.isComplete = isComplete;
+  constructor(batch: Batch, claims: ClaimLocks) {
+    const { first, recordKeys } = batch;
+    this.batch = batch;
+    this.slots =
+      recordKeys.length === 1 && first.slots.length === 1 ? first.slots : distinctSlots(recordKeys);
+    this.#claims = claims;
+  }
+
+  get lockIds(): readonly number[] {
+    return this.slots;
+  }
+
+  onLocked(): void {
+    this.#claims.onLocked(this);
+  }
+
+  release(): void {
+    this.isReleased = true;
+    this.#claims.unlock(this);
   }
 
   get hasRows(): boolean {

@@ -8,13 +8,17 @@ import { slotCount } from '../../../model/ring/slots.ts';
 import { CommittedEarlier } from '../../operations/request-identity.ts';
 import { isResultError, type WriteRequest } from '../requests/write-request.ts';
 
-/** At least this many requests are remembered. Forgetting one only causes a retry. */
-const generationSize = 50_000;
+/** The number of requests that are remembered for each sender. Forgetting one only causes a retry. */
+const windowSize = 2 ** 14;
+const maxSenders = 256;
 
 export class RequestChain {
-  /** The `chainId` of each recent request that has arrived and has not failed. */
-  #current = new Set<number>();
-  #previous = new Set<number>();
+  /**
+   * The low 32 bits of the sequence numbers that have arrived and have not failed, each at its position
+   * in the window. A peer's window is found by its boot nonce.
+   */
+  readonly #ownWindow = new Int32Array(windowSize);
+  readonly #peerWindows = new Map<number, Int32Array>();
   /** For each slot, the sequence number of the last request that this node sent, while it is in flight. */
   readonly #lastSent = new Float64Array(slotCount);
 
@@ -33,23 +37,36 @@ export class RequestChain {
     if (this.#lastSent[slot] === sequence) this.#lastSent[slot] = 0;
   }
 
-  admit({ chainId }: WriteRequest): void {
-    if (this.#current.size >= generationSize) {
-      this.#previous = this.#current;
-      this.#current = new Set();
-    }
-    this.#current.add(chainId);
+  admit(request: WriteRequest): void {
+    const sequence = sequenceOf(request);
+    this.#windowOf(request)[sequence & (windowSize - 1)] = sequence;
   }
 
-  fail({ chainId }: WriteRequest, error: unknown): void {
+  fail(request: WriteRequest, error: unknown): void {
     if (error instanceof CommittedEarlier || isResultError(error)) return;
-    this.#current.delete(chainId);
-    this.#previous.delete(chainId);
+    const sequence = sequenceOf(request);
+    this.#windowOf(request)[sequence & (windowSize - 1)] = ~sequence;
   }
 
   /** True if the request must not execute, because the one that it follows has not. */
-  isBrokenBefore({ chainId, followsBy }: WriteRequest): boolean {
+  isBrokenBefore(request: WriteRequest): boolean {
+    const { followsBy } = request;
     if (followsBy === 0) return false;
-    return !this.#current.has(chainId - followsBy) && !this.#previous.has(chainId - followsBy);
+    const earlier = (sequenceOf(request) - followsBy) | 0;
+    return this.#windowOf(request)[earlier & (windowSize - 1)] !== earlier;
   }
+
+  #windowOf({ identity, origin }: WriteRequest): Int32Array {
+    if (origin !== 'peer' || identity === undefined) return this.#ownWindow;
+    const known = this.#peerWindows.get(identity.origin);
+    if (known !== undefined) return known;
+    if (this.#peerWindows.size >= maxSenders) this.#peerWindows.clear();
+    const window = new Int32Array(windowSize);
+    this.#peerWindows.set(identity.origin, window);
+    return window;
+  }
+}
+
+function sequenceOf({ identity, origin, sequence }: WriteRequest): number {
+  return (origin === 'peer' && identity !== undefined ? identity.sequence : sequence) | 0;
 }

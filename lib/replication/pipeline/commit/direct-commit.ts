@@ -9,6 +9,7 @@ import { nodeIdBytes } from '../../../cluster/membership/identity.ts';
 import type { Timestamp } from '../../../model/causal/hybrid-clock.ts';
 import { decodeRecord, encodeRecord } from '../../../model/causal/record-codec.ts';
 import type { Store } from '../../../storage/engine/store.ts';
+import type { CommitWaiter } from '../../../storage/engine/write-batch.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
 import { notifyWhenSettled } from '../../../storage/replica/record-store.ts';
 import { isStrict } from '../../operations/quorum-policy.ts';
@@ -47,7 +48,7 @@ export class DirectCommit {
   commit(executed: Execution): void {
     const { flushes, read, request, rows, store } = executed;
     const w = request.w ?? this.#configuredW(rows[0]?.recordKey.db ?? 0);
-    this.#refuseUnlessReachable(executed, w);
+    this.refuseUnlessReachable(executed, w);
     if (executed.batch?.hintTarget !== undefined) this.#admitOnFallback(executed);
     const pop = this.#trackPop(executed);
     const reads = this.awaitReads(executed);
@@ -73,12 +74,20 @@ export class DirectCommit {
     notifyWhenSettled(done.pending ? this.#deps.inFlight.track(done) : done, executed);
   }
 
+  /** Brings a transaction that a majority has stored up to W copies, with hints if it may use them. */
+  addCopies(executed: Execution, w: number): void {
+    const { batch, read, request, rows, value } = executed;
+    const store = { write: (_: unknown, waiter: CommitWaiter) => waiter.resolve() };
+    const stored = { request, batch, store, read, rows, value };
+    new QuorumCommit(this.#deps, stored, w, undefined, executed).start();
+  }
+
   #configuredW(db: number): number {
     return this.#deps.settings().quorum(db).configuredW;
   }
 
   /** Throws if W cannot be reached. Must be called before anything is written or sent. */
-  #refuseUnlessReachable({ request, rows }: Execution, w: number): void {
+  refuseUnlessReachable({ request, rows }: Execution, w: number): void {
     const { ring } = this.#deps;
     let checkedSlot = -1;
     let isHintable: boolean | undefined;

@@ -1,14 +1,16 @@
 /**
- * The commit stage for a majority of owners. The batches that finish in one tick with the same
- * owners form one proposal. If its outcome is unknown, their requests return to the lock stage, and
+ * The sender of fenced commits. As in a group commit, batches with the same owners form one proposal if
+ * they finish in one tick, or while the previous proposal awaits its majority.
+ *
+ * If its outcome is unknown, their requests return to the lock stage, and
  * the next election shows whether they must run again (claimer.ts).
  */
 
-import { assert } from '../../../base/assert.ts';
+import { appendItem } from '../../../base/arrays.ts';
 import type { RedisError } from '../../../base/errors.ts';
-import type { Deferred, MaybePromise } from '../../../base/maybe-promise.ts';
+import type { MaybePromise } from '../../../base/maybe-promise.ts';
 import { awaitAll, noop } from '../../../base/maybe-promise.ts';
-import { TransientMap } from '../../../base/transient-map.ts';
+import type { Timer } from '../../../base/runtime/interfaces.ts';
 import type { FullDisks } from '../../../cluster/leadership/full-disks.ts';
 import { majorityOf } from '../../../cluster/membership/paxos.ts';
 import { isExpired } from '../../../model/causal/visibility.ts';
@@ -23,14 +25,12 @@ import {
   uncertainWriteError,
 } from '../../quorum/quorum-errors.ts';
 import { storeHints } from '../../replicator/record-copies.ts';
-import type { Claimer } from '../claim/claimer.ts';
 import type { Execution } from '../execute/execution.ts';
-import type { Batch } from '../requests/batch.ts';
 import { needsDirectCommit } from '../requests/ordering.ts';
 import type { Doubt, RequestWait, WriteRequest } from '../requests/write-request.ts';
 import { requestTimeoutError } from '../requests/write-request.ts';
 import type { DirectCommit } from './direct-commit.ts';
-import { OrderedBatch } from './ordered-batch.ts';
+import { type OrderedBatch, orderedBatchOf } from './ordered-batch.ts';
 import { ProposalDraft } from './proposal-draft.ts';
 import type { QuorumCommitDeps } from './quorum-commit.ts';
 
@@ -44,67 +44,68 @@ export interface OrderedCommitDeps extends QuorumCommitDeps {
 /** Larger proposals would delay the other keys that they contain. */
 const maxProposalBytes = 256 * 1024;
 
+/** The longest wait for the previous proposal, whose owners may be far away. */
+const maxGatherMs = 5;
+
+type DirectStage = Pick<DirectCommit, 'addCopies' | 'awaitReads' | 'refuseUnlessReachable'>;
+
 export class OrderedCommit implements RequestWait {
   readonly #deps: OrderedCommitDeps;
-  readonly #claims: Pick<Claimer, 'stateOf'>;
-  readonly #direct: Pick<DirectCommit, 'awaitReads'>;
-  readonly #executing = new TransientMap<Batch, OrderedBatch>();
+  readonly #direct: DirectStage;
   #submitted: OrderedBatch[] = [];
+  /** The latest proposal, until it is chosen or has failed. */
+  #undecided: ProposalDraft | undefined;
+  #gatherTimer: Timer | undefined;
 
-  constructor(
-    deps: OrderedCommitDeps,
-    claims: Pick<Claimer, 'stateOf'>,
-    direct: Pick<DirectCommit, 'awaitReads'>,
-  ) {
+  constructor(deps: OrderedCommitDeps, direct: DirectStage) {
     this.#deps = deps;
-    this.#claims = claims;
     this.#direct = direct;
   }
 
   /** Adds the transaction to its batch. */
   commit(executed: Execution): void {
+    const { holdings, replica, ring, unackedPops } = this.#deps;
     const { batch, flushes, popped, request, rows } = executed;
-    assert(batch !== undefined, 'an ordered transaction must hold locks');
-    const ordered =
-      this.#executing.get(batch) ?? new OrderedBatch(batch, this.#claims.stateOf(batch));
+    const ordered = orderedBatchOf(batch);
     // A flush concerns all slots, so no ballot covers it.
     if (flushes.size > 0) throw needsDirectCommit;
-    if (rows.length > 0) this.#refuseUnlessReachable(request, ordered.claim.slots);
-    const mustPropose = needsProposal(executed);
+    let w = needsProposal(executed, holdings) ? majorityOf(ring.n) : 0;
+    if (rows.length > 0) {
+      w = Math.max(w, this.#writeQuorum(request));
+      this.#refuseUnlessReachable(executed, ordered.slots, w);
+    }
     // Direct commit needs no space for a proposal, so deletes still work when most disks are full.
-    if (mustPropose && !this.#haveSpace(ordered.claim.slots)) throw needsDirectCommit;
-    ordered.mustPropose ||= mustPropose;
-    ordered.flushed ??= this.#deps.replica.flushed;
+    if (w > 0 && !this.#haveSpace(ordered.slots)) throw needsDirectCommit;
     if (popped.length > 0 && request.recipient !== undefined) {
       if (request.recipient.defersDelivery && !request.isWithin(1)) throw requestTimeoutError();
-      const pop = this.#deps.unackedPops.create(popped);
+      const pop = unackedPops.create(popped);
       executed.pop = pop.sent;
-      ordered.pops = [...(ordered.pops ?? []), pop];
+      ordered.pops = appendItem(ordered.pops ?? [], pop);
     }
     const waits = this.#direct.awaitReads(executed);
     if (waits !== undefined) ordered.dependencies = [...(ordered.dependencies ?? []), ...waits];
     request.waitsFor = this;
-    ordered.add(executed);
-    this.#executing.set(batch, ordered);
+    ordered.w = Math.max(ordered.w, w);
+    ordered.flushed ??= replica.flushed;
+    ordered.executions = appendItem(ordered.executions, executed);
+    ordered.add(rows);
   }
 
   /** Commits a batch whose requests have all run, and then releases its locks. */
-  submit(batch: Batch): void {
-    const ordered = this.#executing.get(batch);
-    this.#executing.delete(batch);
-    if (ordered === undefined) batch.finish();
-    else this.#enqueue(ordered);
-  }
-
-  #enqueue(ordered: OrderedBatch): void {
-    const { dependencies } = ordered;
-    if (dependencies !== undefined) {
+  submit(ordered: OrderedBatch): void {
+    const { timers } = this.#deps.system;
+    const { batch, dependencies, executions } = ordered;
+    if (executions.length === 0) batch.finish();
+    else if (dependencies !== undefined) {
       ordered.dependencies = undefined;
       awaitAll(dependencies, (wait) => wait).listen(
-        () => this.#enqueue(ordered),
+        () => this.submit(ordered),
         () => this.#rerun(ordered, undefined),
       );
-    } else if (this.#submitted.push(ordered) === 1) this.#deps.system.timers.soon(this.#proposeAll);
+    } else if (this.#submitted.push(ordered) === 1) {
+      if (this.#undecided === undefined) timers.soon(this.#proposeAll);
+      else this.#gatherTimer = timers.after(maxGatherMs, this.#proposeAll);
+    }
   }
 
   expire(request: WriteRequest): RedisError {
@@ -120,21 +121,23 @@ export class OrderedCommit implements RequestWait {
   }
 
   #haveSpace(slots: readonly number[]): boolean {
-    const { consensus, fullDisks } = this.#deps;
-    return isQuorum(consensus.proposer.votersOf(slots), (member) => !fullDisks.isFull(member));
+    return isQuorum(this.#deps.consensus.proposer.votersOf(slots), this.#hasSpace);
   }
 
-  #refuseUnlessReachable(request: WriteRequest, slots: readonly number[]): void {
+  readonly #hasSpace = (member: number): boolean => !this.#deps.fullDisks.isFull(member);
+
+  /** Copies beyond a majority may be hints, under the rules of direct commit. */
+  #refuseUnlessReachable(executed: Execution, slots: readonly number[], w: number): void {
     const { consensus, ring } = this.#deps;
-    const w = this.#writeQuorum(request);
     if (consensus.hasQuorum(slots, w)) return;
     if (ring.awaitsNewcomers) throw newMemberNotReadyError;
-
+    if (consensus.hasQuorum(slots) && !executed.usesRemoteKeys) {
+      this.#direct.refuseUnlessReachable(executed, w);
+      return;
+    }
     const needed = Math.min(w, ring.n);
-    throw tooFewReplicasError(
-      needed,
-      Math.min(needed - 1, ring.countWritable(ring.ownersOf(slots[0] ?? 0))),
-    );
+    const reachable = ring.countWritable(ring.ownersOf(slots[0] ?? 0));
+    throw tooFewReplicasError(needed, Math.min(needed - 1, reachable));
   }
 
   readonly #proposeAll = (): void => {
@@ -143,53 +146,85 @@ export class OrderedCommit implements RequestWait {
     const preempted: OrderedBatch[] = [];
     const submitted = this.#submitted;
     this.#submitted = [];
+    this.#gatherTimer?.cancel();
+    this.#gatherTimer = undefined;
     for (const ordered of submitted) {
-      const { claim, executions } = ordered;
-      if (claim.layout !== ring.version || !consensus.acceptor.core.allows(claim)) {
+      if (ordered.layout !== ring.version || !consensus.acceptor.core.allows(ordered))
         preempted.push(ordered);
-        continue;
-      }
-      const voters = consensus.proposer.votersOf(claim.slots);
-      let w = ordered.mustPropose ? majorityOf(ring.n) : 0;
-      for (const { request, rows } of executions)
-        if (rows.length > 0) w = Math.max(w, this.#writeQuorum(request));
-      let draft = drafts.findLast((other) => other.voters === voters && other.w === w);
-      if (draft === undefined || draft.bytes > maxProposalBytes) {
-        draft = new ProposalDraft(this.#deps, voters, w);
-        drafts.push(draft);
-      }
-      draft.add(ordered);
+      else this.#draftFor(ordered, drafts).add(ordered);
     }
     for (const draft of drafts) {
       if (draft.w > 0) this.#propose(draft);
-      else this.#finishAfter(consensus.proposer.confirm(draft), draft, undefined);
+      else this.#confirm(draft);
     }
     for (const ordered of preempted) this.#rerun(ordered, undefined);
   };
 
+  #draftFor({ slots, w }: OrderedBatch, drafts: ProposalDraft[]): ProposalDraft {
+    const voters = this.#deps.consensus.proposer.votersOf(slots);
+    for (const draft of drafts)
+      if (draft.voters === voters && draft.w === w && draft.bytes <= maxProposalBytes) return draft;
+    const draft = new ProposalDraft(this.#deps, voters, w);
+    drafts.push(draft);
+    return draft;
+  }
+
+  /** An owner's answer may reveal a direct commit that a batch has not seen. */
+  #confirm(draft: ProposalDraft): void {
+    const { consensus, holdings } = this.#deps;
+    consensus.proposer.confirm(draft).listen(
+      () => {
+        for (const ordered of draft.batches) {
+          if (ordered.trustedSlots.every((slot) => holdings.isComplete(slot)))
+            this.#succeed(ordered, true);
+          else this.#requeue(ordered, undefined);
+        }
+      },
+      () => {
+        for (const ordered of draft.batches) this.#rerun(ordered, undefined);
+      },
+    );
+  }
+
   #propose(draft: ProposalDraft): void {
-    const { consensus, replica, ring, system } = this.#deps;
+    const { consensus, counts, holdings, replica, ring, system } = this.#deps;
     const proposal = draft.finish();
     const { id } = proposal;
     const doubt = { proposalId: id, layout: ring.version, sentAtMs: system.clock.monotonicMs() };
-    for (const { batch, rows } of draft.batches) batch.lease?.markCommitted(rows);
+    for (const ordered of draft.batches) ordered.batch.lease?.markCommitted(ordered.rows);
     let written: MaybePromise<void>;
     consensus.ownWrites.set(id, () => {
       written ??= this.#write(draft);
+      this.#onDecided(draft);
       return written;
     });
-    const committed = consensus.proposer.propose(proposal, draft.w, (owner) =>
-      this.#storeHints(owner, draft),
-    );
-    committed.listen(
-      () => consensus.ownWrites.delete(id),
-      () => {
-        consensus.ownWrites.delete(id);
-        // The proposal may yet be chosen, and this node does not remember its dots (rule: actor lifetime).
-        if (written === undefined) replica.actors.renew();
-      },
-    );
-    this.#finishAfter(committed, draft, doubt);
+    this.#undecided = draft;
+    const w = draft.voters.every(({ length }) => draft.w <= majorityOf(length)) ? 0 : draft.w;
+    consensus.proposer
+      .propose(proposal, w, (owner) => this.#storeHints(owner, draft))
+      .listen(
+        (hasAllCopies) => {
+          consensus.ownWrites.delete(id);
+          this.#onDecided(draft);
+          counts.orderedCommits += 1;
+          holdings.markChosen(draft.slots);
+          for (const ordered of draft.batches) this.#succeed(ordered, hasAllCopies);
+        },
+        () => {
+          consensus.ownWrites.delete(id);
+          this.#onDecided(draft);
+          // The proposal may yet be chosen, and this node does not remember its dots (rule: actor lifetime).
+          if (written === undefined) replica.actors.renew();
+          for (const ordered of draft.batches) this.#rerun(ordered, doubt);
+        },
+      );
+  }
+
+  /** The next proposal starts within this tick, so that it shares a log append with these rows. */
+  #onDecided(draft: ProposalDraft): void {
+    if (this.#undecided !== draft) return;
+    this.#undecided = undefined;
+    if (this.#gatherTimer !== undefined) void Promise.resolve().then(this.#proposeAll);
   }
 
   #write({ batches, rows }: ProposalDraft): MaybePromise<void> {
@@ -203,39 +238,46 @@ export class OrderedCommit implements RequestWait {
     return replica.staging.writeDeferred(local, batches[0]?.flushed ?? replica.flushed);
   }
 
-  #finishAfter(
-    outcome: Deferred<void>,
-    { batches }: ProposalDraft,
-    doubt: Omit<Doubt, 'execution'> | undefined,
-  ): void {
-    const { consensus, counts } = this.#deps;
-    const succeed = (): void => {
-      if (doubt !== undefined) counts.orderedCommits += 1;
-      for (const { batch, executions } of batches) {
-        for (const executed of executions) executed.resolve();
-        if (batch.lease?.id) consensus.flushSettled();
-        batch.finish();
-      }
-    };
-    outcome.listen(succeed, () => {
-      for (const ordered of batches) this.#rerun(ordered, doubt);
-    });
+  #succeed({ batch, executions }: OrderedBatch, hasAllCopies: boolean): void {
+    for (const executed of executions) this.#complete(executed, hasAllCopies);
+    if (batch.lease?.id) this.#deps.consensus.flushSettled();
+    batch.finish();
+  }
+
+  /** Ends a transaction that a majority has applied. */
+  #complete(executed: Execution, hasAllCopies: boolean): void {
+    const { request, rows, usesRemoteKeys } = executed;
+    const { n } = this.#deps.ring;
+    const w = hasAllCopies || rows.length === 0 ? 0 : this.#writeQuorum(request);
+    if (w <= majorityOf(n)) executed.resolve();
+    else if (usesRemoteKeys) executed.reject(uncertainWriteError(majorityOf(n), w));
+    else {
+      for (const result of executed.results()) result.request.hasExecuted = true;
+      this.#direct.addCopies(executed, w);
+    }
+  }
+
+  #rerun(ordered: OrderedBatch, doubt: Omit<Doubt, 'complete'> | undefined): void {
+    this.#deps.holdings.release(ordered.slots);
+    this.#requeue(ordered, doubt);
   }
 
   /** Discards the batch's changes and queues its requests again, ahead of later ones. */
-  #rerun(
-    { batch, claim, executions, rows }: OrderedBatch,
-    doubt: Omit<Doubt, 'execution'> | undefined,
+  #requeue(
+    { batch, executions, rows }: OrderedBatch,
+    doubt: Omit<Doubt, 'complete'> | undefined,
   ): void {
-    const { holdings, replica } = this.#deps;
-    holdings.release(claim.slots);
+    const { replica } = this.#deps;
     for (const { recordKey } of rows) replica.elements.collections.invalidate(recordKey);
     for (const execution of executions) {
       for (const { request } of execution.results()) {
         request.hasExecuted = false;
         request.waitsFor = undefined;
         if (doubt !== undefined && !request.isReadOnly)
-          request.addDoubt({ ...doubt, execution }, this.#uncertainError(request));
+          request.addDoubt(
+            { ...doubt, complete: () => this.#complete(execution, false) },
+            this.#uncertainError(request),
+          );
       }
     }
     const again = new Set([
@@ -259,9 +301,10 @@ export class OrderedCommit implements RequestWait {
  * A write that has changed nothing must still rule out its other attempts. A transaction that has
  * found a key expired must rule out proposals that extend its life (rule: ordered expiry).
  */
-function needsProposal(executed: Execution): boolean {
+function needsProposal(executed: Execution, holdings: SlotHoldings): boolean {
   if (executed.rows.length > 0) return true;
-  if (executed.read.some(({ expireAtMs, nowMs }) => isExpired(expireAtMs, nowMs))) return true;
+  for (const { expireAtMs, nowMs, recordKey } of executed.read)
+    if (isExpired(expireAtMs, nowMs) && !holdings.hasChosen(recordKey.slot)) return true;
   const { remoteLogs } = executed.request;
   if (remoteLogs?.used.some(({ outcome }) => outcome?.isExpired)) return true;
   return executed

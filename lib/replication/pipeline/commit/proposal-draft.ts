@@ -1,36 +1,31 @@
-/** Encodes batches as a proposal, and stores the proposals of other nodes. */
+/** Encodes batches as a proposal. */
 
-import { mapDefined } from '../../../base/arrays.ts';
-import { ByteReader } from '../../../base/byte-reader.ts';
 import { ByteWriter } from '../../../base/byte-writer.ts';
 import { emptyBytes } from '../../../base/bytes.ts';
-import { RedisError } from '../../../base/errors.ts';
-import type { MaybePromise } from '../../../base/maybe-promise.ts';
 import type { System } from '../../../base/runtime/interfaces.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import { refusalText } from '../../../cluster/transport/transport.ts';
-import type { RecordKey } from '../../../storage/records/record-key.ts';
 import type { StagedRow } from '../../../storage/replica/record-store.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
 import { transferMs } from '../../messaging/deadlines.ts';
 import { maxMessageBytes } from '../../messaging/outbox.ts';
 import type { Claim, Proposal } from '../../ordered/acceptor-core.ts';
 import type { OwnerSets } from '../../ordered/election-core.ts';
-import type { PayloadSection } from '../../ordered/payload.ts';
 import { encodePayload, proposalReceiptId } from '../../ordered/payload.ts';
 import { maxReceiptBytes, writeReceipt } from '../../ordered/receipt-log.ts';
-import { encodePop, readPop } from '../../pops/pop-messages.ts';
-import { commitStatus, decodeCommits, encodeCommit } from '../../replicator/commit-messages.ts';
-import type { CommitServiceDeps } from '../../replicator/commit-service.ts';
-import { storeTransactions } from '../../replicator/commit-service.ts';
+import { encodePop } from '../../pops/pop-messages.ts';
+import type { OperationSettings } from '../../quorum/deps.ts';
+import { writeCommit } from '../../replicator/commit-messages.ts';
 import type { UnackedPop } from '../../transactions/transaction.ts';
 import { ErrorResult } from '../execute/execution.ts';
+import { mayGoUnfenced } from '../requests/ordering.ts';
 import type { WriteRequest } from '../requests/write-request.ts';
 import type { OrderedBatch } from './ordered-batch.ts';
 
 interface DraftDeps {
   readonly replica: Replica;
   readonly ring: RingView;
+  readonly settings: () => OperationSettings;
   readonly system: System;
 }
 
@@ -56,10 +51,10 @@ export class ProposalDraft implements Claim {
   }
 
   add(ordered: OrderedBatch): void {
-    const { claim, rows } = ordered;
+    const { ballots, rows, slots } = ordered;
     this.batches.push(ordered);
-    for (const slot of claim.slots) this.slots.push(slot);
-    for (const ballot of claim.ballots) this.ballots.push(ballot);
+    for (const slot of slots) this.slots.push(slot);
+    for (const ballot of ballots) this.ballots.push(ballot);
     for (const staged of rows) {
       this.rows.push(staged);
       this.bytes += staged.recordKey.storageKey.length + staged.row.length;
@@ -75,16 +70,17 @@ export class ProposalDraft implements Claim {
     const hiddenSlots: number[] = [];
     const allPops: Buffer[] = [];
     writeReceipt(receipts, proposalReceiptId(id), 'omitted', emptyBytes);
-    for (const { batch, claim, executions, pops, rows } of batches) {
+    for (const { batch, executions, pops, rows, slots: own } of batches) {
       if (rows.length > 0)
-        transactions.bytes(encodeCommit(header, rows, replica.flushed, replica.rows.heartbeat));
+        writeCommit(transactions, header, rows, replica.flushed, replica.rows.heartbeat);
       // A read's write-back covers only one key, and only the owners in one layout.
       if ((rows.length > 1 && batch.recordKeys.length > 1) || this.voters.length > 1)
-        for (const slot of claim.slots) hiddenSlots.push(slot);
+        for (const slot of own) hiddenSlots.push(slot);
       if (pops !== undefined) for (const pop of pops) allPops.push(encodePop(pop));
       for (const executed of executions) {
         for (const { request, value } of executed.results()) {
-          addReceipt(receipts, request, value, executed.pop);
+          if (!this.#repeatsWithEarlier(request))
+            addReceipt(receipts, request, value, executed.pop);
           if (bytes > maxMessageBytes + request.valueBytes)
             request.extendDeadline(transferMs(bytes));
         }
@@ -98,6 +94,16 @@ export class ProposalDraft implements Claim {
       transactions: transactions.finish(),
     });
     return { layout, slots, ballots, id, hiddenSlots, payload };
+  }
+
+  /**
+   * The SET before this one may have left no receipt. If both are retried, this one must then be
+   * repeated as well, or the earlier value would win (rule: plain SET).
+   */
+  #repeatsWithEarlier(request: WriteRequest): boolean {
+    return (
+      request.followsBy > 0 && request.identity?.attempt === 0 && mayGoUnfenced(this.#deps, request)
+    );
   }
 }
 
@@ -116,35 +122,4 @@ function addReceipt(
   if (bytes !== undefined && bytes.length <= maxReceiptBytes)
     writeReceipt(writer, identity, isError ? 'error' : 'result', bytes);
   else writeReceipt(writer, identity, 'omitted', emptyBytes);
-}
-
-/** Stores the records of a chosen proposal that this node owns. See `AcceptorDeps.apply`. */
-export function applySection(
-  deps: CommitServiceDeps,
-  section: PayloadSection,
-  executor: number | undefined,
-): MaybePromise<void> {
-  const { replica, ring, unackedPops } = deps;
-  const isOwned = ({ recordKey }: { readonly recordKey: RecordKey }): boolean =>
-    ring.isOwner(recordKey.slot);
-  const transactions = mapDefined(
-    decodeCommits(section.transactions, replica.rows.heartbeat),
-    (decoded) => {
-      const records = decoded.records.every(isOwned)
-        ? decoded.records
-        : decoded.records.filter(isOwned);
-      if (records.length === 0) return undefined;
-      return { layout: ring.version, leaseId: 0, pop: undefined, reportsUnseen: false, records };
-    },
-  );
-  return storeTransactions(deps, ring.idOf(executor ?? ring.self), transactions, false).then(
-    (statuses) => {
-      if (statuses.includes(commitStatus.refused))
-        throw new RedisError('MISCONF this node cannot store the records');
-      for (const reader = new ByteReader('a pop', section.pops); !reader.isAtEnd; ) {
-        const { number, popped } = readPop(reader);
-        if (popped.slice(0, 1).some(isOwned)) unackedPops.trackReplicated(number, popped);
-      }
-    },
-  );
 }

@@ -11,13 +11,14 @@ import type { Record } from '../../../model/causal/record.ts';
 import type { CommitWaiter } from '../../../storage/engine/write-batch.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
 import { topLevelKeyId } from '../../../storage/records/record-key.ts';
-import type { StagedRow } from '../../../storage/replica/record-store.ts';
+import type { RecordStore, StagedRow } from '../../../storage/replica/record-store.ts';
 import { transferMs } from '../../messaging/deadlines.ts';
 import { maxMessageBytes } from '../../messaging/outbox.ts';
 import type { UpdateResult } from '../../operations/coordinator.ts';
 import { isStrict } from '../../operations/quorum-policy.ts';
 import type { PopEntry } from '../../pops/pop-messages.ts';
 import type { PendingCommits } from '../../quorum/pending-commits.ts';
+import type { UnfencedWrites } from '../../quorum/unfenced-writes.ts';
 import type { UnreplicatedTransactions } from '../../quorum/unreplicated-transactions.ts';
 import type { OutgoingRecord } from '../../replicator/commit-messages.ts';
 import { recordOf } from '../../replicator/record-copies.ts';
@@ -37,6 +38,7 @@ export interface QuorumCommitDeps extends ReplicationDeps {
   readonly decisions: InFlight;
   readonly inFlight: InFlight;
   readonly pendingCommits: PendingCommits;
+  readonly unfenced: UnfencedWrites;
   readonly unreplicated: UnreplicatedTransactions;
   /** Writes `first` again so that it supersedes the winning siblings in `unseen`. */
   secondRound(
@@ -48,7 +50,9 @@ export interface QuorumCommitDeps extends ReplicationDeps {
 }
 
 /** The rows of a transaction, or those of its rows that have the same owners. */
-type CommittedRows = Pick<Execution, 'request' | 'batch' | 'store' | 'read' | 'rows' | 'value'>;
+interface CommittedRows extends Pick<Execution, 'request' | 'batch' | 'read' | 'rows' | 'value'> {
+  readonly store: Pick<RecordStore, 'write'>;
+}
 
 export class QuorumCommit implements ReplicatedWrite, RequestWait {
   readonly records: readonly StagedRow[];
@@ -98,6 +102,7 @@ export class QuorumCommit implements ReplicatedWrite, RequestWait {
     const { request, rows, store } = this.#executed;
     const isLocal = this.onBehalfOf !== undefined;
     request.waitsFor = this;
+    this.#deps.unfenced.add(rows, this.#deps.ring.self);
     if (isLocal && rows.length > 1) this.#hideUntilSettled();
     const bytes = this.#replication.start();
     if (bytes > maxMessageBytes + request.valueBytes) request.extendDeadline(transferMs(bytes));
@@ -174,6 +179,8 @@ export class QuorumCommit implements ReplicatedWrite, RequestWait {
     const waiter = this.#waiter;
     if (waiter === undefined) return;
     this.#waiter = undefined;
+    // An election during the commit may not have seen the rows.
+    this.#deps.unfenced.add(this.records, this.#deps.ring.self);
     this.#settled?.resolve();
     if (error === undefined && this.isSloppy)
       this.#deps.counts.countSloppy(this.#executed.batch?.hintTarget !== undefined);

@@ -88,7 +88,7 @@ export class Execution implements CommitWaiter, Outcome {
 
   /** The requests that share the transaction, with their results. */
   results(): readonly Outcome[] {
-    return [this, ...this.#edits];
+    return this.#edits.length === 0 ? [this] : [this, ...this.#edits];
   }
 
   setWrites(txn: TransactionAttempt, rows: readonly StagedRow[]): void {

@@ -101,7 +101,7 @@ export class Executor {
     const endAtMs = nowMs + Math.min(sliceMs, maxSliceMs);
     for (let at = 0; at < requests.length; at += 1) {
       const request = requests[at] as WriteRequest;
-      if (!request.isPending) continue;
+      if (!request.isPending || request.hasExecuted) continue;
       if (at > 0) nowMs = rules.nowMs();
       let execution: Execution | undefined;
       if (nowMs > endAtMs || rules.mustWait(records, request)) batch.defer(request);
@@ -212,7 +212,8 @@ export class Executor {
       const next = requests[end] as WriteRequest;
       if (!next.editsString || next.w !== w || next.recordKeys[0]?.id !== recordKeys[0]?.id) break;
       if (next.policy.strict !== policy.strict || rules.overtakesEarlier(next)) break;
-      if (!next.isPending || next.isOverdue(nowMs) || rules.isStale(next)) break;
+      if (!next.isPending || next.hasExecuted || next.isOverdue(nowMs) || rules.isStale(next))
+        break;
     }
     return end > at + 1 ? requests.slice(at + 1, end) : undefined;
   }

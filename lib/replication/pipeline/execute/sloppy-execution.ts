@@ -6,6 +6,7 @@ import { siblingKind } from '../../../model/causal/record.ts';
 import { haveSameWinner } from '../../../model/causal/visibility.ts';
 import {
   markProvisional,
+  mayShowRemovedElements,
   resolveProvisional,
 } from '../../../storage/records/provisional-metadata.ts';
 import { type KeyLocator, topLevelKeyId } from '../../../storage/records/record-key.ts';
@@ -29,6 +30,19 @@ export function completeSloppyRun(view: TransactionView, isFallback: boolean): v
       written.has(staged.recordKey.id) && markProvisional(staged, staged.stored.record, isFallback);
     if (marked) view.change(staged, marked);
   }
+}
+
+export function isSloppyRead({ isSloppy, policy }: WriteRequest): boolean {
+  return isSloppy && policy.sloppy === 'read';
+}
+
+/** Discards the upkeep that a read has done, which needs a quorum. Throws if it must be refused. */
+export function completeSloppyRead(view: TransactionView): void {
+  view.revert(0);
+  if (view.stagedRecords.some((staged) => staged.isProvisional && mayShowRemovedElements(staged)))
+    throw new RedisError(
+      'CLUSTERDOWN the key has expired or was replaced during the outage; reading it needs a quorum',
+    );
 }
 
 /** True if the change writes an element or the key's metadata. Element removals need no mark. */

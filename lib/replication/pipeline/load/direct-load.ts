@@ -12,9 +12,10 @@ import { distinctSlots } from '../../../storage/records/record-key.ts';
 import type { HintStore } from '../../../storage/replica/hint-store.ts';
 import type { OpenStagedRecord, StagedRecord } from '../../../storage/replica/staged-record.ts';
 import type { LockTable } from '../../locks/lock-table.ts';
+import type { DamageTracker } from '../../quorum/damage-tracker.ts';
 import type { QuorumRecord } from '../../reads/digest-reads.ts';
 import type { Batch } from '../requests/batch.ts';
-import { KeyRequest } from '../requests/key-request.ts';
+import { isPlainSet } from '../requests/key-request.ts';
 import { maySkipReadQuorum } from '../requests/sloppy-quorum.ts';
 import type { WriteRequest } from '../requests/write-request.ts';
 import type { LoadListener } from './batch-load.ts';
@@ -25,6 +26,7 @@ import { RingLoad } from './ring-load.ts';
 export interface DirectLoadDeps extends RingLoadDeps {
   /** The slots of this node's ordered batches. */
   readonly claimed: LockTable;
+  readonly damage: DamageTracker;
   readonly hints: HintStore;
 }
 
@@ -100,8 +102,7 @@ export class DirectLoad extends RingLoad {
 
   /** A plain SET replaces the row. Any other write needs its value, which a leaf check does not supply. */
   protected recover(request: WriteRequest, error: StoreError): void {
-    const replaces = request instanceof KeyRequest && request.access === 'overwrite';
-    if (!replaces || !this.replaceCorruptRows()) void this.repairOrGiveUp(error);
+    if (!isPlainSet(request) || !this.replaceCorruptRows()) void this.repairOrGiveUp(error);
   }
 
   protected markSloppy(): void {

@@ -3,18 +3,20 @@
  * enough owners to see every acknowledged write. Later requests of a batch see its uncommitted rows.
  */
 
+import { appendItem } from '../../../base/arrays.ts';
 import type { StoreError } from '../../../base/errors.ts';
-import type { MaybePromise } from '../../../base/maybe-promise.ts';
+import { majorityOf } from '../../../cluster/membership/paxos.ts';
 import type { Timestamp } from '../../../model/causal/hybrid-clock.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
 import type { OpenStagedRecord, StagedRecord } from '../../../storage/replica/staged-record.ts';
+import type { OperationCounts } from '../../operations/operation-counts.ts';
+import type { SlotHoldings } from '../../ordered/slot-holdings.ts';
 import type { QuorumRecord } from '../../reads/digest-reads.ts';
-import type { Claimer } from '../claim/claimer.ts';
 import type { OrderedState } from '../claim/ordered-state.ts';
-import type { Batch } from '../requests/batch.ts';
-import { KeyRequest } from '../requests/key-request.ts';
+import { isPlainSet } from '../requests/key-request.ts';
 import { needsDirectCommit } from '../requests/ordering.ts';
+import { mayBeSloppy } from '../requests/sloppy-quorum.ts';
 import type { WriteRequest } from '../requests/write-request.ts';
 import type { LoadListener } from './batch-load.ts';
 import type { LoadedRecordsDeps, RecordOrigin } from './loaded-records.ts';
@@ -22,38 +24,73 @@ import { LoadedRecords } from './loaded-records.ts';
 import type { RingLoadDeps } from './ring-load.ts';
 import { RingLoad } from './ring-load.ts';
 
-export class OrderedLoad extends RingLoad {
-  readonly #deps: RingLoadDeps;
-  readonly #claims: Pick<Claimer, 'stateOf'>;
+export interface OrderedLoadDeps extends RingLoadDeps {
+  readonly counts: OperationCounts;
+  readonly holdings: Pick<SlotHoldings, 'isComplete'>;
+}
 
-  constructor(
-    deps: RingLoadDeps,
-    batch: Batch,
-    listener: LoadListener,
-    claims: Pick<Claimer, 'stateOf'>,
-  ) {
-    super(deps, batch, listener);
+export class OrderedLoad extends RingLoad {
+  readonly #deps: OrderedLoadDeps;
+  readonly #state: OrderedState;
+  #isCounted = false;
+
+  constructor(deps: OrderedLoadDeps, state: OrderedState, listener: LoadListener) {
+    super(deps, state.batch, listener);
     this.#deps = deps;
-    this.#claims = claims;
+    this.#state = state;
   }
 
   protected prepare(): void {
     this.loadQuorum('overlapping');
   }
 
-  protected needsReadQuorum(): boolean {
-    return true;
+  protected needsReadQuorum({ access }: WriteRequest): boolean {
+    return access === 'modify';
   }
 
   protected check(recordKey: RecordKey, r: number): void {
-    const { quorum } = this.#deps;
-    if (this.#claims.stateOf(this.batch).isComplete && quorum.isMajorityEnough(recordKey, r))
+    const { counts, holdings, quorum } = this.#deps;
+    const grantor = this.#grantorToRead(recordKey);
+    const isComplete = grantor === undefined && holdings.isComplete(recordKey.slot);
+    if (isComplete && quorum.isMajorityEnough(recordKey, r)) {
+      this.#state.trustedSlots = appendItem(this.#state.trustedSlots, recordKey.slot);
       this.onLeafChecked(recordKey, true);
-    else quorum.check(recordKey, r, undefined, this);
+      return;
+    }
+    if (!isComplete && !this.#isCounted) counts.incompleteLoads += 1;
+    this.#isCounted ||= !isComplete;
+    quorum.check(recordKey, r, grantor, this);
   }
 
-  protected read(recordKey: RecordKey): MaybePromise<QuorumRecord> {
-    return this.#deps.quorum.read(recordKey, this.planRead(recordKey));
+  /** Only a direct commit can replace elements that no reachable owner has intact. */
+  protected async read(recordKey: RecordKey): Promise<QuorumRecord> {
+    const plan = {
+      ...this.planRead(recordKey),
+      strict: true,
+      grantor: this.#grantorToRead(recordKey),
+    };
+    const { quorum, replica } = this.#deps;
+    try {
+      return await quorum.read(recordKey, plan);
+    } catch (error) {
+      const isCorrupt = replica.elements.collections.corruptRowsOf(recordKey).length > 0;
+      throw isCorrupt && isPlainSet(this.batch.first) ? needsDirectCommit : error;
+    }
+  }
+
+  /** A majority is necessary whatever R is. It is also enough for requests that may go sloppy. */
+  protected override readQuorumOf(recordKey: RecordKey): number {
+    const { ring } = this.#deps;
+    const majority = majorityOf(ring.n);
+    const r = super.readQuorumOf(recordKey);
+    if (r <= majority) return majority;
+    if (!this.batch.requests.every((request) => mayBeSloppy(this.#deps, request))) return r;
+    return Math.max(majority, Math.min(r, ring.countUp(ring.ownersOf(recordKey.slot))));
+  }
+
+  #grantorToRead(recordKey: RecordKey): number | undefined {
+    const { lease } = this.batch;
+    return lease?.hasUnfencedWrites ? lease.grantorOf(recordKey) : undefined;
   }
 
   protected needsOverlappingRead(): boolean {
@@ -61,13 +98,12 @@ export class OrderedLoad extends RingLoad {
   }
 
   protected createRecords(nowMs: number, open: OpenStagedRecord | undefined): LoadedRecords {
-    return new OrderedRecords(this.#deps, this, nowMs, open, this.#claims.stateOf(this.batch));
+    return new OrderedRecords(this.#deps, this, nowMs, open, this.#state);
   }
 
   /** Only a direct commit can replace a row that no owner can repair. */
   protected recover(request: WriteRequest, error: StoreError): void {
-    const replaces = request instanceof KeyRequest && request.access === 'overwrite';
-    void this.repairOrGiveUp(replaces ? needsDirectCommit : error);
+    void this.repairOrGiveUp(isPlainSet(request) ? needsDirectCommit : error);
   }
 }
 

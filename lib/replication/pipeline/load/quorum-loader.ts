@@ -44,11 +44,16 @@ export interface KeyReadPlan {
   readonly strict: boolean;
 }
 
+const cursorRenewalMs = 1000;
+
 export class QuorumLoader {
   readonly #deps: QuorumLoaderDeps;
   readonly #records: DigestReads;
   readonly #elements: ElementReads;
   readonly #leafChecks: RequestBatcher;
+  /** The ids of the large collections that have been read since `#renewedSinceMs`. */
+  readonly #renewed = new Set<string>();
+  #renewedSinceMs = 0;
 
   constructor(deps: QuorumLoaderDeps, records: DigestReads, elements: ElementReads) {
     this.#deps = deps;
@@ -59,15 +64,30 @@ export class QuorumLoader {
 
   /** True if a node that has all data of a majority may skip `check` (rule: complete coordinator). */
   isMajorityEnough(key: RecordKey, r: number): boolean {
-    const { damage, ring, sloppyWrites } = this.#deps;
-    if (key.isElement || damage.isPossible || sloppyWrites.areUndelivered) return false;
-    return r <= majorityOf(ring.n) && !this.#isLarge(key);
+    if (key.isElement || !this.hasMajorityAllWrites()) return false;
+    return r <= majorityOf(this.#deps.ring.n) && !(this.#isLarge(key) && this.#renewsCursor(key));
+  }
+
+  /** False while an acknowledged write may be on too few owners. */
+  hasMajorityAllWrites(): boolean {
+    return !this.#deps.damage.isPossible && !this.#deps.sloppyWrites.areUndelivered;
   }
 
   /**
-   * A large collection is read every time, which keeps its change cursor valid. Without one, any
-   * difference would cost a full transfer.
+   * Even a complete coordinator reads a large collection now and then, which keeps its change cursor
+   * valid. Without one, any later difference would cost a full transfer.
    */
+  #renewsCursor({ id }: RecordKey): boolean {
+    const nowMs = this.#deps.system.clock.monotonicMs();
+    if (nowMs - this.#renewedSinceMs > cursorRenewalMs) {
+      this.#renewed.clear();
+      this.#renewedSinceMs = nowMs;
+    }
+    if (this.#renewed.has(id)) return false;
+    this.#renewed.add(id);
+    return true;
+  }
+
   #isLarge(key: RecordKey): boolean {
     const { collections } = this.#deps.replica.elements;
     return !collections.isIdle && collections.countOf(key) >= largeCollectionSize;

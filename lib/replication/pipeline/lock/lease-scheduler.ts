@@ -182,9 +182,14 @@ export class LeaseScheduler {
     return requests.length === 1 ? this.#keyError(first) === undefined : this.#owns(recordKeys);
   }
 
-  /** True if the execute stage would refuse the request's writes (rule: no stale execution). */
-  #isStale({ arrivedAtMs, isExtensible, origin }: WriteRequest): boolean {
-    return (origin === 'peer' || !isExtensible) && this.#deps.leadership.stalledSince(arrivedAtMs);
+  /**
+   * True if the execute stage would refuse the request's writes (rule: no stale execution). A fenced
+   * write also returns to its sender if this node's disk has failed, because it cannot win a ballot.
+   */
+  #isStale({ arrivedAtMs, identity, isExtensible, isReadOnly, origin }: WriteRequest): boolean {
+    const { leadership, ring } = this.#deps;
+    if (origin === 'peer' && identity && !isReadOnly && !ring.acceptsWrites(ring.self)) return true;
+    return (origin === 'peer' || !isExtensible) && leadership.stalledSince(arrivedAtMs);
   }
 
   #owns(recordKeys: readonly RecordKey[]): boolean {

@@ -19,7 +19,7 @@ export interface Driver
     LockListener,
     LoadListener,
     RelockListener {
-  onClaimed(load: BatchLoad): void;
+  onClaimed(batch: Batch): void;
 }
 
 export interface CommitMode<Load extends BatchLoad = BatchLoad> {
@@ -35,9 +35,11 @@ export interface CommitMode<Load extends BatchLoad = BatchLoad> {
   loadUnlocked(request: WriteRequest): Load | undefined;
   /** The request continues in a batch with `onLocked`, which may be called at once. */
   lock(request: WriteRequest): void;
-  createLoad(batch: Batch): Load;
   /** Returns false if the batch has ended or resumes with `onClaimed`. */
-  claim(load: Load): boolean;
+  claim(batch: Batch): boolean;
+  /** Executes a claimed batch of one simple write without a load, if it can. */
+  executeUnloaded(batch: Batch): Execution | undefined;
+  createLoad(batch: Batch): Load;
   readonly executor: Executor;
   /**
    * Called in the tick in which the transaction executed. Throws if it is refused, in which case

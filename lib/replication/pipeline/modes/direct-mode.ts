@@ -1,5 +1,5 @@
 /**
- * Dynamo's write (section 4.5), which is the default in a ring. A request reads a quorum if it depends
+ * Dynamo's write (section 4.5), for requests that are not fenced. A request reads a quorum if it depends
  * on its keys, and is stored at once. It is never undone, so it can be repeated only if it was refused
  * or if repeating it is harmless. Without enough owners, it may go on as a sloppy write.
  */
@@ -9,28 +9,30 @@ import type { MaybePromise } from '../../../base/maybe-promise.ts';
 import { maxReroutes } from '../../../cluster/leadership/leadership.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
 import type { StagedRow } from '../../../storage/replica/record-store.ts';
+import { notifyWhenSettled } from '../../../storage/replica/record-store.ts';
 import { NoResponseError } from '../../quorum/quorum-errors.ts';
 import type { Coordinators } from '../../quorum/routes.ts';
 import { announcedCoordinators } from '../../quorum/routes.ts';
 import type { TransactionAttempt } from '../../transactions/transaction-attempt.ts';
 import type { Execution } from '../execute/execution.ts';
-import { completeSloppyRun } from '../execute/sloppy-execution.ts';
+import {
+  completeSloppyRead,
+  completeSloppyRun,
+  isSloppyRead,
+} from '../execute/sloppy-execution.ts';
 import type { DirectLoadDeps } from '../load/direct-load.ts';
 import { DirectLoad, FallbackLoad } from '../load/direct-load.ts';
 import type { LoadedRecords } from '../load/loaded-records.ts';
 import type { RingLoad } from '../load/ring-load.ts';
 import type { Batch } from '../requests/batch.ts';
 import { KeyRequest } from '../requests/key-request.ts';
-import { shouldOrder } from '../requests/ordering.ts';
+import { type OrderingDeps, shouldOrder } from '../requests/ordering.ts';
 import type { ModeName, WriteRequest } from '../requests/write-request.ts';
 import { isResultError } from '../requests/write-request.ts';
 import type { RingModeDeps, RingStages } from './ring-mode.ts';
 import { RingMode } from './ring-mode.ts';
 
-export type DirectModeDeps = RingModeDeps & DirectLoadDeps;
-
-/** A batch of several requests yields its locks after this long, even if some must run again. */
-const maxSharedLeaseMs = 100;
+export type DirectModeDeps = RingModeDeps & DirectLoadDeps & OrderingDeps;
 
 export class DirectMode extends RingMode {
   protected readonly name: ModeName = 'direct';
@@ -53,7 +55,7 @@ export class DirectMode extends RingMode {
   executeUnlocked(request: WriteRequest): Execution | undefined {
     if (request.access !== 'overwrite' || !this.stages.slotLocker.isUncontended(request))
       return undefined;
-    return this.executor.tryOverwrite(request, undefined);
+    return this.canFence(request) ? undefined : this.executor.tryOverwrite(request, undefined);
   }
 
   createLoad(batch: Batch): RingLoad {
@@ -66,8 +68,18 @@ export class DirectMode extends RingMode {
     return true;
   }
 
+  executeUnloaded(): undefined {
+    return undefined;
+  }
+
   protected startCommit(execution: Execution): void {
-    this.stages.directCommit.commit(execution);
+    if (!isSloppyRead(execution.request)) {
+      this.stages.directCommit.commit(execution);
+      return;
+    }
+    // Nothing is written back, and the writes that were read need not reach W nodes.
+    this.#deps.counts.readsSloppy += 1;
+    notifyWhenSettled(execution.store.committed(execution.read), execution);
   }
 
   /** The next batch loads while this one commits. */
@@ -139,6 +151,11 @@ export class DirectMode extends RingMode {
     return !request.hasExecuted;
   }
 
+  reconsider(request: WriteRequest): this | undefined {
+    const isRepeat = request.retries?.uncertainty !== undefined;
+    return isRepeat && !this.stages.router.mayRepeat(request) ? undefined : this;
+  }
+
   preferredExecutor(): undefined {
     return undefined;
   }
@@ -155,6 +172,21 @@ export class DirectMode extends RingMode {
     return false;
   }
 
+  /** The owners may have returned since the request went sloppy, or only its sender misses them. */
+  override mustWait(records: LoadedRecords, request: WriteRequest): boolean {
+    if (this.canFence(request)) this.#beginOrdered(request);
+    if (request.mode === 'ordered' || records.batch.deferred?.some(isOrdered)) return true;
+    return super.mustWait(records, request);
+  }
+
+  /** A strict request is never sloppy, so its sender had another reason to choose this mode. */
+  protected canFence(request: WriteRequest): boolean {
+    const { ring } = this.#deps;
+    const { policy, recordKeys, skipsLease, slots } = request;
+    if (policy.strict === true || !shouldOrder(this.#deps, request, recordKeys)) return false;
+    return !skipsLease || ring.isOwner(slots[0] ?? 0);
+  }
+
   overtakesEarlier(): boolean {
     return false;
   }
@@ -164,23 +196,27 @@ export class DirectMode extends RingMode {
     execution: Execution,
     txn: TransactionAttempt,
   ): readonly StagedRow[] {
+    if (isSloppyRead(execution.request)) {
+      completeSloppyRead(txn.view);
+      return [];
+    }
     if (execution.request.isSloppy)
       completeSloppyRun(txn.view, records.batch.hintTarget !== undefined);
     return super.stageRows(records, execution, txn);
   }
 
-  /** A script that has declared no key, or none in a strict database, must be fenced as well. */
+  /** A script that has declared no key, or none in a fenced database, must be fenced as well. */
   onKeysAdded(request: WriteRequest, previous: readonly RecordKey[]): void {
     const deps = this.#deps;
     if (!shouldOrder(deps, request, previous) && shouldOrder(deps, request, request.recordKeys))
       this.#beginOrdered(request);
   }
 
-  mayExtendShared({ beganAtMs }: Batch): boolean {
-    return this.nowMs() - beganAtMs <= maxSharedLeaseMs;
-  }
-
   extendClaim(): boolean {
     return true;
   }
+}
+
+function isOrdered({ mode }: WriteRequest): boolean {
+  return mode === 'ordered';
 }

@@ -1,10 +1,11 @@
 /**
- * The commit mode of strict requests (docs/internals/ordered-commit.md). A batch claims ballots for its
+ * The commit mode of fenced requests (docs/internals/ordered-commit.md). A batch claims ballots for its
  * slots, and keeps its locks until a majority has accepted its writes. Receipts show whether an attempt
  * was committed, so a request can be repeated after any outcome.
  */
 
-import { RedisError } from '../../../base/errors.ts';
+import { hasCode, RedisError } from '../../../base/errors.ts';
+import { maxReroutes } from '../../../cluster/leadership/leadership.ts';
 import type { Store } from '../../../storage/engine/store.ts';
 import type { RequestIdentity } from '../../operations/request-identity.ts';
 import type { Failover } from '../../ordered/failover.ts';
@@ -13,6 +14,7 @@ import type { Coordinators } from '../../quorum/routes.ts';
 import type { ClaimerDeps } from '../claim/claimer.ts';
 import { Claimer } from '../claim/claimer.ts';
 import { RequestChain } from '../claim/request-chain.ts';
+import { OrderedBatch, orderedBatchOf } from '../commit/ordered-batch.ts';
 import type { OrderedCommitDeps } from '../commit/ordered-commit.ts';
 import { OrderedCommit } from '../commit/ordered-commit.ts';
 import type { Execution } from '../execute/execution.ts';
@@ -20,7 +22,7 @@ import type { LoadedRecords } from '../load/loaded-records.ts';
 import { OrderedLoad } from '../load/ordered-load.ts';
 import type { RingLoad } from '../load/ring-load.ts';
 import type { Batch } from '../requests/batch.ts';
-import { needsDirectCommit } from '../requests/ordering.ts';
+import { mayGoUnfenced, needsDirectCommit, shouldOrder } from '../requests/ordering.ts';
 import type { ModeName, WriteRequest } from '../requests/write-request.ts';
 import { isResultError } from '../requests/write-request.ts';
 import type { RingModeDeps, RingStages } from './ring-mode.ts';
@@ -51,8 +53,8 @@ export class OrderedMode extends RingMode {
     this.coordinators = deps.failover;
     this.#deps = deps;
     this.#direct = direct;
-    this.#claimer = new Claimer(deps);
-    this.#commit = new OrderedCommit(deps, this.#claimer, stages.directCommit);
+    this.#claimer = new Claimer(deps, (batch) => stages.driver.onClaimed(batch));
+    this.#commit = new OrderedCommit(deps, stages.directCommit);
   }
 
   override begin(request: WriteRequest): void {
@@ -60,8 +62,25 @@ export class OrderedMode extends RingMode {
     request.followsBy = request.identity?.followsBy ?? 0;
   }
 
-  executeUnlocked(): undefined {
-    return undefined;
+  /**
+   * Fencing would add more than half to the cost of a plain SET. Its first attempt therefore commits
+   * directly, unless there is any sign of a failure (rule: plain SET).
+   */
+  executeUnlocked(request: WriteRequest): Execution | undefined {
+    const { claimed, failover, holdings } = this.#deps;
+    const { identity, retries, slots } = request;
+    if (!mayGoUnfenced(this.#deps, request) || retries !== undefined) return undefined;
+    const slot = slots[0] ?? 0;
+    const nowMs = this.nowMs();
+    if (identity !== undefined) {
+      const { attempt, sentAtMs } = identity;
+      if (attempt > 0 || sentAtMs <= holdings.lastRetryAtMs(slot)) return undefined;
+      if (failover.mayBeAbandoned(nowMs - sentAtMs)) return undefined;
+    }
+    if (!failover.isUncontested(slot, nowMs) || this.overtakesEarlier(request)) return undefined;
+    if (!this.stages.slotLocker.isUncontended(request) || claimed.holderOf(slot)) return undefined;
+    this.#chain.admit(request);
+    return this.executor.tryOverwrite(request, undefined);
   }
 
   override lock(request: WriteRequest): void {
@@ -69,30 +88,44 @@ export class OrderedMode extends RingMode {
     super.lock(request);
   }
 
-  createLoad(batch: Batch): RingLoad {
-    return new OrderedLoad(this.#deps, batch, this.stages.driver, this.#claimer);
-  }
-
-  claim(load: RingLoad): boolean {
-    this.#claimer.claim(load.batch, () => this.stages.driver.onClaimed(load));
+  claim(batch: Batch): boolean {
+    this.#claimer.claim(new OrderedBatch(batch, this.#claimer));
     return false;
   }
 
+  /** On a complete coordinator, a plain SET needs only the cached row that it replaces. */
+  executeUnloaded(batch: Batch): Execution | undefined {
+    const { holdings, quorum } = this.#deps;
+    const { first, lease, requests } = batch;
+    if (first.access !== 'overwrite' || requests.length > 1 || lease !== undefined)
+      return undefined;
+    if (!first.isPending || this.overtakesEarlier(first) || this.nowMs() >= first.deadlineMs)
+      return undefined;
+    const isCurrent = holdings.isComplete(first.slots[0] ?? 0) && quorum.hasMajorityAllWrites();
+    return isCurrent ? this.executor.tryOverwrite(first, batch) : undefined;
+  }
+
+  createLoad(batch: Batch): RingLoad {
+    return new OrderedLoad(this.#deps, orderedBatchOf(batch), this.stages.driver);
+  }
+
   protected startCommit(execution: Execution): void {
-    this.#commit.commit(execution);
+    (execution.batch === undefined ? this.stages.directCommit : this.#commit).commit(execution);
   }
 
   /** Proposes the batch's writes. Its locks are released when the outcome is known. */
   finish(batch: Batch): void {
-    this.#commit.submit(batch);
+    this.#commit.submit(orderedBatchOf(batch));
   }
 
   override retry(request: WriteRequest, error: unknown): boolean {
     this.#chain.fail(request, error);
     if (request.isRouted) return super.retry(request, error);
     // No other node repeats a request that only this node has chosen to order.
-    const isOwnChoice = request.identity === undefined;
-    if (!isOwnChoice || this.errorToReport(request, error) !== needsDirectCommit) return false;
+    if (request.identity !== undefined || request.doubts !== undefined) return false;
+    if (error === needsDirectCommit) request.retryState().needsDirectCommit = true;
+    else if (request.hasExecuted || !hasCode(error, 'unavailable')) return false;
+    if (!this.#turnsDirect(request) || request.isOverdue(this.nowMs())) return false;
     this.#direct.begin(request);
     void Promise.resolve().then(() => this.stages.driver.relock(request));
     return true;
@@ -103,18 +136,24 @@ export class OrderedMode extends RingMode {
     const { router } = this.stages;
     const retries = request.retryState();
     const { identity } = request;
+    if (retries.isFinal || !(error instanceof RedisError)) return false;
+    if (error.code === 'needs-direct') retries.needsDirectCommit = true;
     // Only this node can look up its own proposals.
-    if (retries.isFinal || retries.doubts !== undefined || !(error instanceof RedisError))
-      return false;
-    if (error.code === 'needs-direct') return this.#resendDirectly(request);
+    if (error.code === 'needs-direct' || retries.doubts !== undefined)
+      return this.#resendDirectly(request);
     if (error.code === 'uncertain' && !request.isReadOnly) {
       if (identity === undefined) return false;
       retries.uncertainty = new RedisError(error.message);
       request.identity = { ...identity, attempt: identity.attempt + 1 };
     }
+    // A transaction may have been queued for longer than one timeout when its executor is bypassed.
+    const isBypassed = error instanceof NoResponseError || error.code === 'not-coordinator';
+    if (isBypassed && request.isExtensible && member !== this.#deps.ring.self)
+      request.graceMs ||= Math.floor(this.nowMs() - request.sinceMs);
     if (error.code === 'not-coordinator') router.fetchLayout(member, request);
     else if (!(error instanceof NoResponseError) && error.code !== 'busy') {
-      if (!this.#mayAvoid(request, member, error)) return false;
+      if (error.code !== 'unavailable' && error.code !== 'uncertain') return false;
+      if (!this.#mayAvoid(request, member)) return this.#resendDirectly(request);
       retries.excluded.push(member);
       this.#deps.failover.avoid(member);
     }
@@ -122,24 +161,41 @@ export class OrderedMode extends RingMode {
     return true;
   }
 
-  /** Direct commit has no receipts, so it must not follow an attempt that may have been committed. */
   #resendDirectly(request: WriteRequest): boolean {
-    if (request.retries?.uncertainty !== undefined) return false;
     this.endAttempt(request);
-    this.#direct.begin(request);
+    if (this.reconsider(request) !== this.#direct) return false;
     this.stages.router.resend(request, this.#direct);
     return true;
   }
 
+  /** A plain SET may have left no receipt, and must not be repeated over a later one. */
+  reconsider(request: WriteRequest): RingMode | undefined {
+    const isRepeat =
+      request.retries?.uncertainty !== undefined && mayGoUnfenced(this.#deps, request);
+    if (isRepeat && !this.stages.router.mayRepeat(request)) return undefined;
+    if (!this.#turnsDirect(request)) return this;
+    const retries = request.retryState();
+    retries.doubts = undefined;
+    retries.excluded.length = 0;
+    this.#direct.begin(request);
+    return this.#direct;
+  }
+
+  /**
+   * Direct commit has no receipts, so only a plain SET may use it after an attempt that may have been
+   * committed (rule: going sloppy).
+   */
+  #turnsDirect(request: WriteRequest): boolean {
+    if (shouldOrder(this.#deps, request, request.recordKeys)) return false;
+    if (request.retries?.uncertainty === undefined) return true;
+    return mayGoUnfenced(this.#deps, request);
+  }
+
   /** True if `member` lacks a quorum that this node can reach. */
-  #mayAvoid(request: WriteRequest, member: number, { code }: RedisError): boolean {
+  #mayAvoid({ recordKeys, retries, slots, w }: WriteRequest, member: number): boolean {
     const { consensus, ring, settings } = this.#deps;
-    if (code !== 'unavailable' && code !== 'uncertain') return false;
-    if (member === ring.self || request.retries?.excluded.includes(member)) return false;
-    return consensus.hasQuorum(
-      request.slots,
-      request.w ?? settings().quorum(request.recordKeys[0]?.db ?? 0).w,
-    );
+    if (member === ring.self || (retries?.excluded.length ?? 0) >= maxReroutes) return false;
+    return consensus.hasQuorum(slots, w ?? settings().quorum(recordKeys[0]?.db ?? 0).w);
   }
 
   /** A request executes only if no earlier attempt was committed, so its own error is its result. */
@@ -148,8 +204,8 @@ export class OrderedMode extends RingMode {
   }
 
   /** A proposal may lose, and its requests then execute again. */
-  mayExecuteLater(): boolean {
-    return true;
+  mayExecuteLater({ hasExecuted, waitsFor }: WriteRequest): boolean {
+    return !hasExecuted || waitsFor === this.#commit;
   }
 
   preferredExecutor({ isForwardable, slots }: WriteRequest): number | undefined {
@@ -188,7 +244,7 @@ export class OrderedMode extends RingMode {
 
   override mustWait(records: LoadedRecords, request: WriteRequest): boolean {
     const { batch, isSpeculative } = records;
-    if (this.#claimer.stateOf(batch).bytes > maxBatchBytes) return true;
+    if (orderedBatchOf(batch).bytes > maxBatchBytes) return true;
     if (isSpeculative) return super.mustWait(records, request);
     return (
       batch.deferred !== undefined || request.recordKeys.some((key) => records.awaitsCommit(key))
@@ -201,12 +257,12 @@ export class OrderedMode extends RingMode {
 
   onKeysAdded(): void {}
 
-  /** Other requests of the batch may have uncommitted writes, which a new claim would not cover. */
-  mayExtendShared(): boolean {
-    return false;
+  /** Requests that have executed must not wait for the others. */
+  override mayExtendShared(batch: Batch): boolean {
+    return orderedBatchOf(batch).executions.length === 0 && super.mayExtendShared(batch);
   }
 
   extendClaim(batch: Batch): Promise<boolean> {
-    return this.#claimer.extend(batch);
+    return this.#claimer.extend(orderedBatchOf(batch));
   }
 }

@@ -19,6 +19,10 @@ export class ParticipantMode extends DirectMode {
     asParticipant(request).schedule(request);
   }
 
+  protected override canFence(): boolean {
+    return false;
+  }
+
   /** The commit that follows has no rows. It waits until the records that were read are replicated. */
   override stageRows(
     records: LoadedRecords,

@@ -1,6 +1,6 @@
 /** The rules that all commit modes of a ring share: admission, routing, slot locks and leases. */
 
-import { NotCoordinator, RedisError } from '../../../base/errors.ts';
+import { RedisError } from '../../../base/errors.ts';
 import type { MaybePromise } from '../../../base/maybe-promise.ts';
 import { estimateWorkMs } from '../../../cluster/transport/busy-periods.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
@@ -20,6 +20,7 @@ import type { LoadedRecords } from '../load/loaded-records.ts';
 import type { RingLoad, RingLoadDeps } from '../load/ring-load.ts';
 import type { RingLockerDeps, SlotLocker, UnleasedLocker } from '../lock/locker.ts';
 import type { Batch } from '../requests/batch.ts';
+import { storageRefusal } from '../requests/storage-refusal.ts';
 import type { ModeName, WriteRequest } from '../requests/write-request.ts';
 import type { RouteRules, Router, RouterDeps } from '../route/router.ts';
 import { noCommonOwnerUp } from '../route/router.ts';
@@ -42,6 +43,9 @@ export interface RingStages {
   readonly unleasedLocker: UnleasedLocker;
   readonly directCommit: DirectCommit;
 }
+
+/** A batch of several requests yields its locks after this long, even if some must run again. */
+const maxSharedLeaseMs = 100;
 
 export abstract class RingMode
   implements CommitMode<RingLoad>, RouteRules, ExecuteRules, ExtensionRules
@@ -85,7 +89,8 @@ export abstract class RingMode
   }
 
   abstract createLoad(batch: Batch): RingLoad;
-  abstract claim(load: RingLoad): boolean;
+  abstract claim(batch: Batch): boolean;
+  abstract executeUnloaded(batch: Batch): Execution | undefined;
 
   commit(execution: Execution): void {
     this.#refuseIfFenced(execution);
@@ -102,10 +107,7 @@ export abstract class RingMode
     const { ring, store } = this.#deps;
     const { rejection } = store;
     const own = rejection && rows.find(({ isRemote }) => !isRemote);
-    if (own === undefined) return;
-    const mayMove = request.origin === 'peer' || (request.isForwardable && !request.wasRerouted);
-    const hasSuccessor = ring.coordinatorOf(own.recordKey.slot) !== undefined;
-    throw mayMove && hasSuccessor ? new NotCoordinator() : rejection;
+    if (rejection && own) throw storageRefusal(ring, request, own.recordKey.slot, rejection);
   }
 
   protected abstract startCommit(execution: Execution): void;
@@ -154,6 +156,7 @@ export abstract class RingMode
 
   // The rules of the route stage
 
+  abstract reconsider(request: WriteRequest): RouteRules | undefined;
   abstract preferredExecutor(request: WriteRequest): number | undefined;
   abstract beginAttempt(request: WriteRequest, member: number): void;
   abstract endAttempt(request: WriteRequest): void;
@@ -211,6 +214,9 @@ export abstract class RingMode
 
   // The rules for extending a lease
 
-  abstract mayExtendShared(batch: Batch): boolean;
+  mayExtendShared({ beganAtMs }: Batch): boolean {
+    return this.nowMs() - beganAtMs <= maxSharedLeaseMs;
+  }
+
   abstract extendClaim(batch: Batch): MaybePromise<boolean>;
 }

@@ -81,6 +81,10 @@ export class SingleNodeMode implements CommitMode<SingleNodeLoad>, ExecuteRules 
     return true;
   }
 
+  executeUnloaded(): undefined {
+    return undefined;
+  }
+
   /** A write that the store rejects at once has been refused. Any other is known before it is durable. */
   commit(execution: Execution): void {
     this.#commit.commit(execution);

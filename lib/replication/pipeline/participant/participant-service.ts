@@ -198,20 +198,22 @@ class Participation implements BatchOwner, LeaseUse {
     this.#pipeline.onLocked(batch);
   };
 
-  end(mayBeCommitted: boolean): MaybePromise<void> {
+  end(mayBeCommitted: boolean, isAbandoned: boolean): MaybePromise<void> {
     this.hasEnded = true;
     this.#onEnd(mayBeCommitted);
     const rows = mayBeCommitted ? [...this.#rows.values()].flat() : [];
-    return rows.length === 0 ? undefined : this.#awaitRows(rows);
+    return rows.length === 0
+      ? undefined
+      : this.#awaitRows(rows, isAbandoned ? [] : arrivalDelaysMs);
   }
 
-  async #awaitRows(rows: readonly StagedRow[]): Promise<void> {
+  async #awaitRows(rows: readonly StagedRow[], delaysMs: readonly number[]): Promise<void> {
     const { replica, system } = this.#deps;
     const haveArrived = (): Promise<boolean> =>
       Promise.resolve()
         .then(() => replica.staging.adopt(rows))
         .catch(() => false);
-    for (const delayMs of arrivalDelaysMs) {
+    for (const delayMs of delaysMs) {
       if (await haveArrived()) return;
       await sleepFor(system.timers, delayMs);
     }

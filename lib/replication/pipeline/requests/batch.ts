@@ -47,8 +47,8 @@ export class Batch {
   readonly owner: BatchOwner;
   /** Set if the keys were locked through a lease. */
   lease: Lease | undefined;
-  /** Releases what the claim stage has acquired. */
-  unclaim: (() => void) | undefined;
+  /** What the claim stage has acquired. */
+  claim: { release(): void } | undefined;
   /** On a fallback, the owner on whose behalf it executes. */
   hintTarget: number | undefined;
   /** When the batch began to acquire its locks, on the monotonic clock. */
@@ -97,7 +97,7 @@ export class Batch {
 
   /** Releases the locks. */
   finish(): void {
-    this.unclaim?.();
+    this.claim?.release();
     this.owner.onBatchDone(this);
     this.decisions?.end();
     this.inFlight?.end();

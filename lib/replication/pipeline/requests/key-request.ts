@@ -8,6 +8,7 @@ import type { Record, Sibling } from '../../../model/causal/record.ts';
 import { coversDot } from '../../../model/causal/version-vector.ts';
 import { holdsCollection } from '../../../model/causal/visibility.ts';
 import type { VisibleValue } from '../../../model/strings/update.ts';
+import { noExpireCondition, type Update } from '../../../model/strings/update.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
 import { distinctKeys } from '../../../storage/records/record-key.ts';
 import type { StagedRow } from '../../../storage/replica/record-store.ts';
@@ -34,6 +35,13 @@ export interface SecondRound {
 
 export type KeyWrite = ForwardedKeyWrite | SecondRound;
 
+/** NX and XX exclude each other, so this only reads the key. Clients cannot combine them. */
+export const emptyUpdate: Update = {
+  kind: 'expire',
+  expireAtMs: 1,
+  condition: { ...noExpireCondition, nx: true, xx: true },
+};
+
 const emptyValue = { kind: 'set', bytes: emptyBytes, expireAtMs: 0 } as const;
 
 export class KeyRequest extends WriteRequest<UpdateResult> {
@@ -58,7 +66,9 @@ export class KeyRequest extends WriteRequest<UpdateResult> {
   }
 
   get isReadOnly(): boolean {
-    return false;
+    const { write } = this;
+    if (write.op !== 'update' || write.update.kind !== 'expire') return false;
+    return write.update.condition.nx && write.update.condition.xx;
   }
 
   get isForwardable(): boolean {
@@ -142,6 +152,10 @@ export class KeyRequest extends WriteRequest<UpdateResult> {
   decodeResult(bytes: Buffer): UpdateResult {
     return decodeUpdateResult(bytes);
   }
+}
+
+export function isPlainSet(request: WriteRequest): request is KeyRequest {
+  return request.access === 'overwrite' && request instanceof KeyRequest;
 }
 
 function accessOf(write: KeyWrite): Access {

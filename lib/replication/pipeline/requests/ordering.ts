@@ -2,9 +2,13 @@
 
 import { peerErrorTexts } from '../../../base/error-codes.ts';
 import { RedisError } from '../../../base/errors.ts';
+import { majorityOf } from '../../../cluster/membership/paxos.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
-import { usesOrderedCommit } from '../../operations/quorum-policy.ts';
+import { isStrict } from '../../operations/quorum-policy.ts';
+import type { Consensus } from '../../ordered/consensus.ts';
 import type { PeerCallDeps } from '../../quorum/deps.ts';
+import { isFenceable } from '../../quorum/fencing.ts';
+import { isPlainSet } from './key-request.ts';
 import type { WriteRequest } from './write-request.ts';
 
 /** Asks the client's node to send the request again for a direct commit. Nothing was written. */
@@ -13,17 +17,58 @@ export const needsDirectCommit: RedisError = new RedisError(
   'needs-direct',
 );
 
+export interface OrderingDeps extends Pick<PeerCallDeps, 'ring' | 'settings'> {
+  readonly consensus: Pick<Consensus, 'hasMajority'>;
+}
+
 /** Writes with a causal context are meant to be concurrent, so they are never ordered. */
 export function shouldOrder(
-  deps: Pick<PeerCallDeps, 'settings'>,
-  { access, policy, r, w }: WriteRequest,
+  deps: OrderingDeps,
+  request: WriteRequest,
   recordKeys: readonly RecordKey[],
 ): boolean {
-  if (access === 'context' || policy.isDirect) return false;
+  const { access, isReadOnly, policy, retries, w } = request;
+  if (access === 'context' || policy.isDirect || retries?.needsDirectCommit) return false;
+  let isFenced = false;
   let lastDb = -1;
   for (const { db } of recordKeys) {
-    if (db !== lastDb && usesOrderedCommit(deps, db, policy.strict, r, w)) return true;
+    if (db === lastDb) continue;
     lastDb = db;
+    const r = isReadOnly ? (request.r ?? deps.settings().quorum(db).r) : undefined;
+    if (!isFenceable(deps, db, policy.strict, r, w)) continue;
+    if (isStrict(deps, policy, db)) return true;
+    isFenced = true;
   }
-  return false;
+  if (!isFenced) return false;
+  for (const { slot } of recordKeys)
+    if (!deps.consensus.hasMajority(slot) && goesSloppy(deps, request, slot)) return false;
+  return true;
+}
+
+/** Decides for a slot that lacks a majority in at least one layout (rule: going sloppy). */
+function goesSloppy(deps: OrderingDeps, request: WriteRequest, slot: number): boolean {
+  const { ring } = deps;
+  const owners = ring.ownersOf(slot);
+  if (ring.countWritable(owners) < majorityOf(owners.length)) return true;
+  return needsNoFence(deps, request);
+}
+
+/**
+ * True if the request may use direct commit on a slot that has a majority of its own, but depends on a
+ * second group without one. Any other request would find its quorum there, and could grant a lock twice.
+ */
+export function needsNoFence(
+  deps: Pick<PeerCallDeps, 'settings'>,
+  { access, isReadOnly, policy, recordKeys }: WriteRequest,
+): boolean {
+  if (recordKeys.some(({ db }) => isStrict(deps, policy, db))) return false;
+  return isReadOnly || access === 'overwrite' || policy.sloppy !== 'nowhere';
+}
+
+/** True for a plain SET whose coordinator may commit it directly, without a receipt (rule: plain SET). */
+export function mayGoUnfenced(
+  deps: Pick<PeerCallDeps, 'settings'>,
+  request: WriteRequest,
+): boolean {
+  return isPlainSet(request) && !isStrict(deps, request.policy, request.recordKey.db);
 }

@@ -15,6 +15,7 @@ import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
 import type { StagedRow } from '../../../storage/replica/record-store.ts';
 import { isStrict } from '../../operations/quorum-policy.ts';
+import type { DamageTracker } from '../../quorum/damage-tracker.ts';
 import type { OperationSettings } from '../../quorum/deps.ts';
 import { tooFewReplicasError } from '../../quorum/quorum-errors.ts';
 import { fallbackRoutes, ownerRoutes } from '../../quorum/routes.ts';
@@ -97,19 +98,24 @@ export function onlyOverwrite(
   );
 }
 
-/** True if the batch may go on without the key's read quorum, and W nodes are reachable. */
+/**
+ * True if the batch may go on without the key's read quorum. A write needs W reachable nodes, and a read
+ * needs an intact local copy (rule: sloppy reads).
+ */
 export function maySkipReadQuorum(
-  deps: SloppyQuorumDeps,
+  deps: SloppyQuorumDeps & { readonly damage: DamageTracker },
   batch: Batch,
   recordKey: RecordKey,
 ): boolean {
-  const { configuredW } = deps.settings().quorum(recordKey.db);
-  return batch.requests.every(
-    (request) =>
-      request.access !== 'modify' ||
-      (mayBeSloppy(deps, request) &&
-        sloppyQuorumError(deps, request, recordKey, request.w ?? configuredW) === undefined),
-  );
+  const { damage, ring, settings } = deps;
+  const { configuredW } = settings().quorum(recordKey.db);
+  return batch.requests.every((request) => {
+    if (request.access !== 'modify') return true;
+    if (!mayBeSloppy(deps, request)) return false;
+    if (request.policy.sloppy === 'read')
+      return !damage.isPossible && ring.ownersOf(recordKey.slot).includes(ring.self);
+    return sloppyQuorumError(deps, request, recordKey, request.w ?? configuredW) === undefined;
+  });
 }
 
 function hasFallbacks(

@@ -68,7 +68,8 @@ export interface Doubt extends Pick<RequestIdentity, 'sentAtMs'> {
   /** The newest layout whose owners voted on the proposal, and so would have its receipt. */
   readonly layout: number;
   readonly proposalId: number;
-  readonly execution: { resolve(): void };
+  /** Delivers the result, because the proposal has turned out to be chosen. */
+  complete(): void;
 }
 
 export interface DeadlineDeps {
@@ -138,6 +139,8 @@ export abstract class WriteRequest<T = unknown> implements TimeoutListener {
   arrivedAtMs = 0;
   sinceMs = 0;
   deadlineMs = 0;
+  /** See `RerouteTicket`. */
+  graceMs = 0;
   #listener: RequestListener | undefined;
   #deps: DeadlineDeps | undefined;
   #hadTimeToCommit = false;
@@ -236,13 +239,6 @@ export abstract class WriteRequest<T = unknown> implements TimeoutListener {
     return this.origin === 'client' || this.origin === 'nested';
   }
 
-  /** Identifies the request among those of all nodes. The random origins are far apart. */
-  get chainId(): number {
-    return this.origin === 'peer' && this.identity
-      ? this.identity.origin + this.identity.sequence
-      : this.sequence;
-  }
-
   get doubts(): readonly Doubt[] | undefined {
     return this.retries?.doubts;
   }
@@ -256,6 +252,7 @@ export abstract class WriteRequest<T = unknown> implements TimeoutListener {
       lastError: undefined,
       doubts: undefined,
       isFinal: false,
+      needsDirectCommit: false,
     };
     return this.retries;
   }
@@ -359,6 +356,8 @@ export interface RetryState {
   lastError: unknown;
   doubts: readonly Doubt[] | undefined;
   isFinal: boolean;
+  /** True if no proposal can carry the request. */
+  needsDirectCommit: boolean;
 }
 
 /** True for an error that a command has returned after it has run. */

@@ -106,7 +106,7 @@ export class Forwarder {
       flushTimestamp: replica.flushed.of(recordKey.db),
       write,
       timeoutMs,
-      policy: this.#policyOf(request),
+      policy: this.#policyOf(request, member),
       identity: this.#identityOf(request, member),
       w: request.w ?? configuredW,
       r,
@@ -129,10 +129,11 @@ export class Forwarder {
       return;
     }
     const nowMs = this.#deps.system.clock.monotonicMs();
-    if (request.isExtensible) request.deadlineMs = nowMs + this.#commandTimeoutMs();
+    if (request.isExtensible)
+      request.deadlineMs = nowMs + this.#commandTimeoutMs() - request.graceMs;
     request.deadlineMs += transferMs(commands.length);
     const timeoutMs = Math.max(0, Math.floor(request.deadlineMs - nowMs));
-    const policy = this.#policyOf(request);
+    const policy = this.#policyOf(request, member);
     const identity = this.#identityOf(request, member);
     request.waitsFor = this.#addCommands(
       member,
@@ -165,7 +166,9 @@ export class Forwarder {
   }
 
   /** A request that is strict on this node stays strict, whatever the receiver's configuration. */
-  #policyOf({ policy, recordKeys }: WriteRequest): QuorumPolicy {
+  #policyOf({ policy, recordKeys }: WriteRequest, member: number): QuorumPolicy {
+    if (policy.sloppy === 'read' && !this.#deps.ring.supports(member, 'version-0.4'))
+      return quorumPolicy(false, 'nowhere');
     return isStrict(this.#deps, policy, recordKeys[0]?.db ?? 0)
       ? quorumPolicy(true, 'nowhere')
       : policy;

@@ -41,6 +41,11 @@ export const noCommonOwnerUp: RedisError = new RedisError(
 
 /** The part of routing that depends on the commit mode. */
 export interface RouteRules {
+  /**
+   * Returns the rules for a request that has had to wait, which may move it to another mode. Returns
+   * undefined if it must not be sent any more.
+   */
+  reconsider(request: WriteRequest): RouteRules | undefined;
   /** Returns the executor if the mode chooses it, or undefined for the usual choice. */
   preferredExecutor(request: WriteRequest): number | undefined;
   /** Called before the request is sent to `member`, which may be this node. */
@@ -80,9 +85,9 @@ export class Router {
   resend(request: WriteRequest, rules: RouteRules): void {
     this.end(request, rules);
     this.#deps.rerouteQueue.enqueue(request, (isInTime) => {
-      if (!isInTime) request.fail(new NotCoordinator());
-      else if (request.isPending && this.#send(request, rules))
-        this.#listener.onRoutedHere(request);
+      const next = isInTime && request.isPending ? rules.reconsider(request) : undefined;
+      if (next === undefined) request.fail(new NotCoordinator());
+      else if (this.#send(request, next)) this.#listener.onRoutedHere(request);
     });
   }
 

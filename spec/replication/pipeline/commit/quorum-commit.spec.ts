@@ -16,6 +16,7 @@ function setAll(
   recordKeys: readonly RecordKey[],
   value = 'new',
 ): Promise<readonly UpdateResult[]> {
+  harness.isUnfenced = true;
   const bytes = Buffer.from(value);
   const set = { kind: 'set', bytes, expireAtMs: 0 } as const;
   return harness.time.run(

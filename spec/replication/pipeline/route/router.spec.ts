@@ -79,8 +79,18 @@ describe('routing', () => {
       expect(origin.deps.counts.reads + origin.deps.counts.writes).to.equal(1);
     });
 
+    if (name !== 'DYN.PUT')
+      it(`retries ${name} after a lost reply if it is fenced`, async () => {
+        await harness.time.advance(100);
+        const receivers = failForwards(lost);
+        expect(await run(start)).to.equal('ok');
+        expect(receivers).to.deep.equal([coordinator.id, coordinator.id]);
+      });
+
     const isRepeatable = name === 'SET' || name === 'a read-only transaction';
-    it(`${isRepeatable ? 'repeats' : 'does not repeat'} ${name} after a lost reply`, async () => {
+    it(`${isRepeatable ? 'repeats' : 'does not repeat'} ${name} after a lost reply if it is unfenced`, async () => {
+      harness.isUnfenced = true;
+
       const receivers = failForwards(lost);
       expect(await run(start)).to.match(isRepeatable ? /^ok/ : /^UNCERTAIN/);
       expect(receivers).to.deep.equal(Array(isRepeatable ? 2 : 1).fill(coordinator.id));
@@ -95,13 +105,15 @@ describe('routing', () => {
     expect(await storedValue(harness, recordKey)).to.equal('1');
   });
 
-  it('does not fail over a transaction, which would lose its isolation', async () => {
+  it('does not fail over an unfenced transaction, which would lose its isolation', async () => {
+    harness.isUnfenced = true;
     const receivers = failForwards(unavailable);
     expect(await run(transact)).to.equal('CLUSTERDOWN too few');
     expect([receivers.length, origin.deps.counts.writeFailures]).to.deep.equal([1, 1]);
   });
 
-  it('reroutes a transaction a limited number of times', async () => {
+  it('reroutes an unfenced transaction a limited number of times', async () => {
+    harness.isUnfenced = true;
     const receivers = failForwards(...Array(100).fill(notCoordinator));
     expect(await run(transact)).to.equal(peerErrorTexts.notCoordinator);
     expect(receivers).to.have.length(maxReroutes + 1);
@@ -134,6 +146,7 @@ describe('routing', () => {
   });
 
   it('does not repeat an unanswered SET over a later one that has succeeded', async () => {
+    harness.isUnfenced = true;
     const { transport } = origin.deps;
     const { call } = transport;
     const unanswered = new Deferred<Buffer>();
@@ -165,7 +178,7 @@ describe('routing', () => {
     const release = await holdKey(harness, recordKey);
     const result = transact();
     const { ring } = origin.deps;
-    Object.assign(ring, { isOwner: () => false, coordinatorOf: () => ring.numberOf(next.id) });
+    Object.assign(ring, { isOwner: () => false, coordinatorsOf: () => [ring.numberOf(next.id)] });
     release();
     expect(await harness.time.run(result)).to.equal('there');
   });

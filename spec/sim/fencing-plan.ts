@@ -1,4 +1,4 @@
-/** Linearizability plans for strict mode, whose guarantees hold under any failure. */
+/** Linearizability plans for fenced requests, which run in strict mode unless stated. */
 
 import { mixNames, RequestMix } from '../linearizability/mix.ts';
 import type { LinearAction, LinearPlan } from './linear-plan.ts';
@@ -63,6 +63,17 @@ export function createLateProposalPlan(seed: number): LinearPlan {
     lastReply: seed % 2 === 0 ? '[null]' : 'null',
     strictN: 3,
   };
+}
+
+/** Runs a plan with the default settings. A plain SET is put in a transaction, which is always fenced. */
+export function withDefaultSettings(plan: LinearPlan): LinearPlan {
+  const operations = plan.operations.map((step) => {
+    const isPlainSet = /^(set \S+ \S+( px \d+)?$|p?setex )/.test(
+      step.request.commands[0]?.join(' ') ?? '',
+    );
+    return isPlainSet ? { ...step, request: { ...step.request, isTransaction: true } } : step;
+  });
+  return { ...plan, operations, mayGoSloppy: true };
 }
 
 function randomAction(

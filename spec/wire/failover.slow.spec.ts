@@ -1,4 +1,4 @@
-/** Real processes in strict mode execute each request once while a coordinator fails. */
+/** Real processes with the default quorums execute each request once while a coordinator fails. */
 
 import { expect } from 'chai';
 import { until } from '../support/ring-process.ts';
@@ -6,12 +6,12 @@ import { TrialHarness } from '../trials/trial-harness.ts';
 
 const keys = 12;
 
-describe('failover in strict mode', () => {
+describe('failover', () => {
   const harness = new TrialHarness(['links']);
   before(() =>
     harness.start({
       nodes: 3,
-      directives: ['--quorum-strict', 'yes', '--request-timeout-ms', '20000'],
+      directives: ['--request-timeout-ms', '20000'],
     }),
   );
   after(() => harness.close());

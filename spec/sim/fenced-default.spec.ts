@@ -1,0 +1,186 @@
+/** With the default settings, requests are fenced while they have a majority, and sloppy otherwise. */
+
+import { expect } from 'chai';
+import { Deferred, noop } from '../../lib/base/maybe-promise.ts';
+import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
+import { PeerError, type Transport } from '../../lib/cluster/transport/transport.ts';
+import { SplitRing } from './split-ring.ts';
+
+describe('fencing by default', () => {
+  let nodes: SplitRing;
+  let ring: SplitRing['ring'];
+  /** The owners of the tag `{k}` in order of preference, and the two other nodes. */
+  let [first, second, third, outsider, spare] = [0, 0, 0, 0, 0];
+
+  beforeEach(async () => {
+    nodes = await SplitRing.start(1, { partitions: '16' });
+    ring = nodes.ring;
+    await ring.time.advance(2000);
+    const owners = await ownersOf('k');
+    [first = 0, second = 0, third = 0] = owners;
+    [outsider = 0, spare = 0] = ring.present.filter((node) => !owners.includes(node));
+  });
+
+  const ownersOf = async (key: string) =>
+    ((await ring.run(0, 'DYN.RING', 'OWNERS', key)) as string[]).map(
+      (name) => Number(name.slice(1)) - 1,
+    );
+
+  function separate(side: readonly number[], others: readonly number[]): void {
+    const links = side.flatMap((a) => others.flatMap((b) => [[a, b] as const, [b, a] as const]));
+    for (const link of links) ring.cut(...link);
+  }
+
+  /** Makes a node's next forwarded messages look lost, although they are sent. */
+  function loseReplies(node: number, count: number, afterMs: number): void {
+    const transport = ring.at(node).transport as Transport;
+    const call = transport.call.bind(transport);
+    let left = count;
+    transport.call = (peer, kind, body, timeoutMs, onPart) => {
+      if (kind !== peerKinds.forward || left-- <= 0)
+        return call(peer, kind, body, timeoutMs, onPart);
+      call(peer, kind, body, timeoutMs, noop).listen(noop, noop);
+      const lost = new Deferred<Buffer>();
+      ring.time.timers().after(afterMs, () => lost.reject(new PeerError('lost')));
+      return lost;
+    };
+  }
+
+  /** A tracking connection executes its transactions itself, under a lease. */
+  const leased = (...commands: string[]) => ['DYN.CONTEXT TRACK ON', 'MULTI', ...commands, 'EXEC'];
+
+  for (const w of [2, 3]) {
+    it(`grants each lock once across a broken link with W=${w}`, async () => {
+      separate([first], [second]);
+      await ring.time.advance(2000);
+      const clients = [ring.connect(first), ring.connect(second)];
+      for (const client of clients) await ring.time.run(client.send('DYN.QUORUM', 'W', w));
+      for (let at = 0; at < 10; at += 1) {
+        const replies = await ring.time.run(
+          Promise.all(clients.map((client) => client.send('SETNX', `{k}${at}`, 1))),
+        );
+        expect(replies).to.have.members([0, 1]);
+      }
+    });
+  }
+
+  it('stores the third copy as a hint if W=3 and an owner is down', async () => {
+    ring.crash(third, 'process');
+    await ring.time.advance(2000);
+    expect(await nodes.on(first, 'DYN.QUORUM W 3', 'INCR k')).to.equal(1);
+    const info = await ring.info(first);
+    expect([info.get('ordered_commits'), info.get('writes_sloppy')]).to.deep.equal(['1', '1']);
+  });
+
+  it("fences a request if only the client's node misses most owners", async () => {
+    separate([outsider], [second, third]);
+    await ring.time.advance(2000);
+    expect(await nodes.on(outsider, 'INCR k')).to.equal(1);
+    expect(await nodes.total('ordered_commits')).to.equal(1);
+  });
+
+  it('accepts a write whose coordinator has not noticed yet that it has lost its majority', async () => {
+    await nodes.on(first, 'RPUSH k a');
+    await ring.time.advance(100);
+    separate([first, outsider], [second, third, spare]);
+    expect(await nodes.on(first, 'RPUSH k b')).to.equal(2);
+  });
+
+  it('holds a write back while most of its owners are silent', async () => {
+    separate([third, outsider], [first, second, spare]);
+    // The read makes the node watch the other owners.
+    void ring.connect(third).send('GET', 'k');
+    await ring.time.advance(400);
+    const forwards = await nodes.total('forwards');
+    const reply = ring.connect(third).send('RPUSH', 'k', 'a');
+    await ring.time.advance(100);
+    expect((await ring.info(third)).get('locks_held')).to.equal('0');
+    expect(await ring.time.run(reply)).to.equal(1);
+    expect(await nodes.total('forwards')).to.equal(forwards);
+  });
+
+  it('does not repeat a write sloppily if the majority may have committed it', async () => {
+    loseReplies(outsider, 1, 50);
+    const reply = ring.connect(outsider).send('RPUSH', 'k', 'a');
+    await ring.time.advance(40);
+    for (const owner of [first, second, third]) ring.crash(owner, 'process');
+    expect(await ring.time.run(reply)).to.match(/^-UNCERTAIN/);
+    await ring.startAll();
+    await nodes.untilZero('hints_pending');
+    expect(await nodes.on(first, 'LRANGE k 0 -1')).to.deep.equal(['a']);
+  });
+
+  it('reads a direct commit that has missed the coordinator', async () => {
+    separate([first], [second]);
+    await ring.time.advance(8000);
+    await nodes.on(first, 'HSET k a 1');
+    await nodes.on(second, 'DYN.QUORUM W 1', 'HSET k b 2');
+    await ring.time.advance(20);
+    expect(await nodes.on(first, 'HGET k b')).to.equal('2');
+  });
+
+  it('reads a direct commit that only the grantor of its lease has', async () => {
+    await nodes.on(second, ...leased('HSET k a 1'));
+    ring.droppedKinds.add(peerKinds.commit);
+    await nodes.on(first, 'DYN.QUORUM W 1', 'HSET k a 5');
+    expect(await nodes.on(second, ...leased('HINCRBY k a 1'))).to.deep.equal([6]);
+  });
+
+  it('takes a lease back from a paused node before that node is marked down', async () => {
+    const connection = ring.connect(second);
+    for (const command of leased('INCR k')) void connection.send(...command.split(' '));
+    const isLeased = async () => (await ring.info(first)).get('locks_held') === '1';
+    for (let step = 0; step < 1000 && !(await isLeased()); step += 1) await ring.time.advance(0.05);
+    expect(await isLeased()).to.equal(true);
+    ring.pause(second);
+    const reply = ring.connect(first).send('INCR', 'k');
+    await ring.time.advance(300);
+    expect(reply.pending).to.equal(false);
+    ring.resume(second);
+    await ring.time.advance(2000);
+    expect(await nodes.on(third, 'GET k')).to.equal('2');
+  });
+
+  it('logs at most one proposal for any number of reads of an expired key', async () => {
+    await nodes.on(first, 'SET k v PX 20');
+    await ring.time.advance(30);
+    for (const node of ring.present) expect(await nodes.on(node, 'GET k')).to.equal(null);
+    expect(await nodes.total('ordered_commits')).to.equal(1);
+  });
+
+  describe('a plain SET', () => {
+    it('is fenced only while an owner is unreachable', async () => {
+      await nodes.on(first, 'GET k', 'SET k 1', 'SET k 2');
+      expect(await nodes.total('ordered_commits')).to.equal(0);
+      separate([first], [second]);
+      await ring.time.advance(2000);
+      expect(await nodes.on(first, 'SET k 3')).to.equal('+OK');
+      expect(await nodes.total('ordered_commits')).to.equal(1);
+    });
+
+    it('has no effect if it arrives after its retry', async () => {
+      await nodes.on(outsider, 'SET k old');
+      const link = [ring.at(outsider).host, ring.at(first).host] as const;
+      ring.network.hold(...link);
+      expect(await nodes.on(outsider, 'SET k early', 'SET k later')).to.equal('+OK');
+      await ring.time.advance(20);
+      ring.network.release(...link);
+      await ring.time.advance(1000);
+      expect(await nodes.on(third, 'GET k')).to.equal('later');
+    });
+
+    it('keeps its place in a pipeline if only the next one was fenced, and both are retried', async () => {
+      await nodes.on(outsider, 'SET k old');
+      loseReplies(outsider, 1, 50);
+      const connection = ring.connect(outsider);
+      // INCR locks the slot, so the second SET cannot commit directly.
+      const replies = [
+        connection.send('SET', 'k', 1),
+        connection.send('INCR', '{k}n'),
+        connection.send('SET', 'k', 2),
+      ];
+      expect(await ring.time.run(Promise.all(replies))).to.deep.equal(['+OK', 1, '+OK']);
+      expect(await nodes.on(third, 'MGET k {k}n')).to.deep.equal(['2', '1']);
+    });
+  });
+});

@@ -1,0 +1,206 @@
+/** Mutants for fencing by default, and for the rules that decide when a request goes sloppy. */
+
+import type { Mutant } from './mutant-types.ts';
+
+export const fencingMutants: readonly Mutant[] = [
+  {
+    name: 'default-unfenced',
+    why: 'only strict requests are fenced',
+    spec: 'spec/sim/fenced-default.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/quorum/fencing.ts',
+        find: 'ring.fencesByDefault()',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'sloppy-despite-majority',
+    why: 'an executor that reaches a majority commits a request directly',
+    spec: 'spec/sim/fenced-default.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/modes/direct-mode.ts',
+        find: 'if (this.canFence(request)) this',
+        replace: 'if (false) this',
+      },
+    ],
+  },
+  {
+    name: 'sloppy-after-doubt',
+    why: 'a write that may have been committed runs again as a sloppy write',
+    spec: 'spec/sim/fenced-default.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/modes/ordered-mode.ts',
+        find: 'request.retries?.uncertainty === undefined',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'proposes-to-failed-owners',
+    why: 'a write is proposed without confirming that its owners still answer',
+    spec: 'spec/sim/fenced-default.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/claim/claimer.ts',
+        find: '!this.#mustConfirmFirst(state)',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'sends-to-silent-owners',
+    why: 'a write is forwarded while most of its owners are silent',
+    spec: 'spec/sim/fenced-default.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/ordered/failover.ts',
+        find: 'spare >= 0 && silent > spare',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'direct-commit-unreported',
+    why: "a coordinator stays complete after another node's direct commit",
+    spec: 'spec/sim/fenced-default.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/ordered/consensus.ts',
+        find: 'unfencedSlots.length === 0',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'lease-hides-direct-commit',
+    why: "a lease holder misses its grantor's direct commit",
+    spec: 'spec/sim/fenced-default.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/locks/leases.ts',
+        find: '||= hasUnfencedWrites',
+        replace: '= false',
+      },
+    ],
+  },
+  {
+    name: 'silent-holder-keeps-lease',
+    why: 'a paused node blocks the keys that it has leased',
+    spec: 'spec/sim/fenced-default.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/locks/lease-grantor.ts',
+        find: '!lease.isFenced ||',
+        replace: 'true ||',
+      },
+    ],
+  },
+  {
+    name: 'abandoned-set-executes',
+    why: 'a plain SET commits directly after its retry',
+    spec: 'spec/sim/fenced-default.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/ordered/failover.ts',
+        find: 'this.#deps.health.maySeemSilent(ageMs)',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'set-unfenced-in-failure',
+    why: 'a plain SET commits directly while an owner is unreachable',
+    spec: 'spec/sim/fenced-default.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/ordered/failover.ts',
+        find: '!health.isSteady(owner, nowMs)',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'set-repeats-over-later',
+    why: 'a repeated SET overwrites the next one of its pipeline',
+    spec: 'spec/sim/fenced-default.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/commit/proposal-draft.ts',
+        find: 'request.followsBy > 0',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'majority-counts-as-w',
+    why: 'a write with W=3 is acknowledged with two copies',
+    spec: 'spec/sim/fenced-default.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/commit/ordered-commit.ts',
+        find: 'hasAllCopies || rows.length === 0',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'recovered-pop-tracked-again',
+    why: 'a recovered proposal requeues an element that was delivered',
+    spec: 'spec/sim/unacked-pops.slow.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/replicator/chosen-proposals.ts',
+        find: 'executor !== undefined || pops.length === 0',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'sloppy-read-of-damage',
+    why: 'a damaged owner answers a sloppy read',
+    spec: 'spec/sim/sloppy-reads.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/requests/sloppy-quorum.ts',
+        find: '!damage.isPossible &&',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'sloppy-read-shows-expired',
+    why: 'a sloppy read returns the elements of an expired collection',
+    spec: 'spec/sim/sloppy-reads.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/execute/sloppy-execution.ts',
+        find: 'mayShowRemovedElements(staged)',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'sloppy-read-in-script',
+    why: 'a read-only script runs without a quorum',
+    spec: 'spec/sim/sloppy-reads.spec.ts',
+    edits: [
+      { file: 'lib/commands/keyspace/sloppy-commands.ts', find: 'entry.isScript ||', replace: '' },
+    ],
+  },
+  {
+    name: 'expiry-only-confirmed',
+    why: 'a key is reported as expired before a proposal has been chosen under the ballot',
+    only: 'late-proposals',
+    edits: [
+      {
+        file: 'lib/replication/ordered/slot-holdings.ts',
+        find: 'this.#hasChosen[slot] === 1',
+        replace: 'true',
+      },
+    ],
+  },
+];
