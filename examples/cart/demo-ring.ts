@@ -59,6 +59,12 @@ export class DemoRing {
     return `redis://${host}:${member.node.port}`;
   }
 
+  /** Returns the names of all nodes, starting with the owners of the key. */
+  async ownersFirst(key: string): Promise<readonly string[]> {
+    const owners = (await this.#members[0]?.admin.call('DYN.RING', 'OWNERS', key)) as string[];
+    return [...new Set([...owners, ...this.#members.map(({ name }) => name)])];
+  }
+
   /** Cuts these nodes off from the others, and waits until all nodes have noticed. */
   async partition(names: readonly string[]): Promise<void> {
     this.#isolated = names;
