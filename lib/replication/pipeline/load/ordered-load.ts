@@ -54,7 +54,7 @@ export class OrderedLoad extends RingLoad {
     const isComplete = grantor === undefined && holdings.isComplete(recordKey.slot);
     if (isComplete && quorum.isMajorityEnough(recordKey, r)) {
       this.#state.trustedSlots = appendItem(this.#state.trustedSlots, recordKey.slot);
-      this.onLeafChecked(recordKey, true);
+      this.onLeafChecked(recordKey, !quorum.renewsCursor(recordKey));
       return;
     }
     if (!isComplete && !this.#isCounted) counts.incompleteLoads += 1;

@@ -45,13 +45,14 @@ export interface KeyReadPlan {
 }
 
 const cursorRenewalMs = 1000;
+const minCursorElements = 500;
 
 export class QuorumLoader {
   readonly #deps: QuorumLoaderDeps;
   readonly #records: DigestReads;
   readonly #elements: ElementReads;
   readonly #leafChecks: RequestBatcher;
-  /** The ids of the large collections that have been read since `#renewedSinceMs`. */
+  /** The ids of the collections that have been read since `#renewedSinceMs`. */
   readonly #renewed = new Set<string>();
   #renewedSinceMs = 0;
 
@@ -65,7 +66,7 @@ export class QuorumLoader {
   /** True if a node that has all data of a majority may skip `check` (rule: complete coordinator). */
   isMajorityEnough(key: RecordKey, r: number): boolean {
     if (key.isElement || !this.hasMajorityAllWrites()) return false;
-    return r <= majorityOf(this.#deps.ring.n) && !(this.#isLarge(key) && this.#renewsCursor(key));
+    return r <= majorityOf(this.#deps.ring.n);
   }
 
   /** False while an acknowledged write may be on too few owners. */
@@ -74,10 +75,13 @@ export class QuorumLoader {
   }
 
   /**
-   * Even a complete coordinator reads a large collection now and then, which keeps its change cursor
+   * Even a complete coordinator reads a sizable collection now and then, which keeps its change cursor
    * valid. Without one, any later difference would cost a full transfer.
    */
-  #renewsCursor({ id }: RecordKey): boolean {
+  renewsCursor(key: RecordKey): boolean {
+    const { collections } = this.#deps.replica.elements;
+    if (collections.isIdle || collections.countOf(key) < minCursorElements) return false;
+    const { id } = key;
     const nowMs = this.#deps.system.clock.monotonicMs();
     if (nowMs - this.#renewedSinceMs > cursorRenewalMs) {
       this.#renewed.clear();
