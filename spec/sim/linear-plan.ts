@@ -41,7 +41,7 @@ export interface LinearPlan {
   readonly trouble: LinearScenario | 'fencing' | 'failover';
   /** Enables strict mode with this many owners. */
   readonly strictN?: number;
-  /** Leaves strict mode off after all. */
+  /** Runs with `quorum-strict no`. `strictN` then only sets the number of owners. */
   readonly mayGoSloppy?: boolean;
   /** If set, only the clients of these nodes may get errors. */
   readonly mayFail?: readonly number[];

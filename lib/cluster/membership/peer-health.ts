@@ -204,14 +204,14 @@ export class PeerHealth {
     return this.#peers[member]?.core.isSilent === true;
   }
 
-  /** True if neither this node nor the member has had reason to bypass the other lately. */
+  /** True if, for `silenceMs`, the member has been up and responsive and this node has not paused. */
   isSteady(member: number, nowMs: number): boolean {
     const peer = this.#peers[member];
     if (peer?.core.status !== 'up' || this.maySeemSilent(nowMs - this.#tickedAtMs)) return false;
     return nowMs - peer.troubledAtMs > this.#options.silenceMs;
   }
 
-  /** True if a peer that has heard nothing from this node for so long may consider it silent. */
+  /** True if a gap of `gapMs` in this node's traffic is long enough for a peer to fail over. */
   maySeemSilent(gapMs: number): boolean {
     return gapMs >= this.#options.silenceMs / 4 - 2 * healthTickMs;
   }

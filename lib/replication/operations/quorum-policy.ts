@@ -47,7 +47,7 @@ const policies: readonly QuorumPolicy[] = [undefined, true, false].flatMap((stri
   sloppyScopes.map((sloppy, column) => ({ strict, sloppy, code: 3 * row + column })),
 );
 
-/** The client's node has ruled out strict mode. Version 0.3.0 does not know this code. */
+/** The policy of a sloppy read. It must not be sent to a 0.3.0 peer, which cannot decode it. */
 const sloppyReadPolicy: QuorumPolicy = { strict: false, sloppy: 'read', code: policies.length };
 
 export function quorumPolicy(strict: boolean | undefined, sloppy: SloppyScope): QuorumPolicy {

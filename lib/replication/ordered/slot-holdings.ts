@@ -15,7 +15,7 @@ export interface SlotHoldingsDeps {
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly proposer: Pick<Proposer, 'highestBallot'>;
   votersOf(slot: number): OwnerSets;
-  /** Increases whenever this node may have missed writes, which invalidates all ballots. */
+  /** A counter that increases when this node may have missed writes. That invalidates its cached ballots. */
   generation(): number;
 }
 

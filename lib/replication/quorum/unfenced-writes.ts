@@ -28,7 +28,7 @@ export class UnfencedWrites {
     if (this.#executors !== undefined) for (const slot of slots) this.#executors[slot] = nobody;
   }
 
-  /** Returns the slots with writes that `member` did not execute. */
+  /** Returns those of the slots that have a direct commit from an executor other than `member`. */
   unknownTo(member: number, slots: readonly number[]): readonly number[] {
     const executors = this.#executors;
     if (executors === undefined) return noSlots;

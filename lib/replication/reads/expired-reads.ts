@@ -26,7 +26,7 @@ export function hasExpired({ system }: ExpiredReadDeps, value: VisibleValue | un
   return value !== undefined && value.expireAtMs !== 0 && value.expireAtMs <= system.clock.wallMs();
 }
 
-/** Returns the values without the expired ones. */
+/** Confirms each expiry, and returns the values with undefined in place of the expired ones. */
 export async function confirmExpiries<Other extends string = never>(
   deps: ExpiredReadDeps,
   first: KeyValues,

@@ -42,7 +42,7 @@ export class OrderedMode extends RingMode {
   protected readonly name: ModeName = 'ordered';
   protected readonly coordinators: Coordinators;
   readonly #deps: OrderedModeDeps;
-  /** Takes over the requests that no proposal can carry. */
+  /** Takes over the requests that go sloppy or cannot use ordered commit. */
   readonly #direct: RingMode;
   readonly #chain = new RequestChain();
   readonly #claimer: Claimer;

@@ -356,7 +356,7 @@ export interface RetryState {
   lastError: unknown;
   doubts: readonly Doubt[] | undefined;
   isFinal: boolean;
-  /** True if no proposal can carry the request. */
+  /** True if the request cannot use ordered commit, for example because it flushes a database. */
   needsDirectCommit: boolean;
 }
 
