@@ -2,12 +2,14 @@
  * Flips bits in the tables of a real LevelDB, open or closed. Every read must return what was written.
  * `FLIP_STEP=1 npx mocha --timeout 0 spec/storage/engine/table-guard.spec.ts` tries every bit.
  */
+
 import { closeSync, openSync, readdirSync, readFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import type { StoreError } from '../../../lib/base/errors.ts';
 import { createRealSystem } from '../../../lib/base/runtime/system.ts';
 import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
+import { TableIndex } from '../../../lib/storage/engine/level/table-reader.ts';
 import type { Cursor, RowChange } from '../../../lib/storage/engine/storage.ts';
 import { silentLog } from '../../support/logs.ts';
 import { createTempDirectory } from '../../support/server-process.ts';
@@ -132,7 +134,7 @@ describe('a damaged LevelDB table', () => {
 
   afterEach(() => database.storage.close());
 
-  async function open(disk?: 'slow'): Promise<void> {
+  async function open(disk?: 'fast' | 'slow'): Promise<void> {
     database = new Database(disk);
     await database.storage.open();
   }
@@ -206,6 +208,27 @@ describe('a damaged LevelDB table', () => {
       const expected = reverse ? database.rows.reverse() : database.rows;
       const cursor = database.storage.cursor({ ...all, reverse });
       expect(await drain(cursor, 30)).to.deep.equal(expected.slice(0, 30));
+    });
+  }
+
+  for (const disk of ['fast', 'slow'] as const) {
+    it(`reads a large index once for many keys on a ${disk} disk`, async () => {
+      await open(disk);
+      const keys = range(500).map((at) => Buffer.concat([Buffer.alloc(20_000, 'k'), keyAt(at)]));
+      await database.addTable(keys.map((key) => ({ key, row: Buffer.from('v') })));
+      const { seek } = TableIndex.prototype;
+      const indexes = new Set<TableIndex>();
+      TableIndex.prototype.seek = function (key) {
+        indexes.add(this);
+        return seek.call(this, key);
+      };
+      try {
+        const rows = await Promise.all(keys.slice(0, 30).map((key) => database.storage.get(key)));
+        expect(rows.join('')).to.equal('v'.repeat(30));
+      } finally {
+        TableIndex.prototype.seek = seek;
+      }
+      expect([...indexes].map(({ bytes }) => bytes > 8 * 2 ** 20)).to.deep.equal([true]);
     });
   }
 

@@ -8,9 +8,9 @@
  * After wider damage, a data block that LevelDB can still parse is reported once and then left to the
  * checks in `store.ts`. Any other block fails the reads that need it.
  */
-import { sameBytes } from '../../../base/bytes.ts';
+import { emptyBytes, sameBytes } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
-import { andThen } from '../../../base/maybe-promise.ts';
+import { andThen, Deferred } from '../../../base/maybe-promise.ts';
 import type { System } from '../../../base/runtime/interfaces.ts';
 import type { RandomAccessFiles } from './disk-files.ts';
 import { LevelCorruptionError } from './level-coding.ts';
@@ -38,7 +38,16 @@ import {
  * kernel reads a page again, and it keeps a page that is in use for much longer than this.
  */
 const indexTrustMs = 250;
+/** Long keys make an index as large as its table. Trusting it for longer bounds its share of the CPU. */
+const trustedBytesPerMs = 4096;
 const maxIndexBytes = 8 * 1024 * 1024;
+/** One read can need an index from each table of level 0 and from each other level, whatever their size. */
+const minIndexes = 18;
+
+interface TrustedIndex {
+  readonly index: TableIndex;
+  readonly untilMs: number;
+}
 
 /** Shared by the point reads of one tick, which often need the same blocks. */
 export interface ReadBurst {
@@ -58,10 +67,12 @@ export class TableGuard {
   readonly #files: RandomAccessFiles;
   readonly #system: Pick<System, 'clock' | 'log'>;
   readonly #latency: ReadLatency;
-  readonly #indexes = new Map<number, TableIndex>();
+  /** By table number, oldest first. */
+  readonly #indexes = new Map<number, TrustedIndex>();
+  /** Resolves when the table's index has been read, so that concurrent readers need not read it too. */
+  readonly #loading = new Map<number, Deferred<Buffer>>();
   readonly #scratch = Buffer.allocUnsafeSlow(32 * 1024);
   #indexBytes = 0;
-  #indexesSinceMs = 0;
   /** One entry for each damaged block that was found. */
   readonly #reported = new Set<string>();
 
@@ -103,22 +114,40 @@ export class TableGuard {
 
   /** Returns undefined if the table has been deleted. */
   *indexOf(table: LiveTable, isUrgent = false): Reads<TableIndex | undefined> {
-    const nowMs = this.#system.clock.monotonicMs();
-    if (nowMs > this.#indexesSinceMs + indexTrustMs || this.#indexBytes > maxIndexBytes) {
-      this.#indexes.clear();
-      this.#indexBytes = 0;
-      this.#indexesSinceMs = nowMs;
-    }
-    const known = this.#indexes.get(table.number);
-    if (known !== undefined) return known;
+    const { number } = table;
+    const loading = this.#loading.get(number);
+    if (loading !== undefined && !isUrgent) yield loading;
+    const known = this.#indexes.get(number);
+    if (known && this.#system.clock.monotonicMs() <= known.untilMs) return known.index;
+    const loaded = new Deferred<Buffer>();
+    this.#loading.set(number, loaded);
     try {
-      const index = yield* readTableIndex(this.#open(table, isUrgent));
-      this.#indexes.set(table.number, index);
-      this.#indexBytes += index.bytes;
-      return index;
+      return this.#trust(number, yield* readTableIndex(this.#open(table, isUrgent)));
     } catch (error) {
       return ignoreDeleted(table, error);
+    } finally {
+      this.#loading.delete(number);
+      loaded.resolve(emptyBytes);
     }
+  }
+
+  #trust(tableNumber: number, index: TableIndex): TableIndex {
+    const nowMs = this.#system.clock.monotonicMs();
+    this.#forget(tableNumber);
+    for (const [oldest, { untilMs }] of this.#indexes) {
+      const isFull = this.#indexBytes > maxIndexBytes && this.#indexes.size >= minIndexes;
+      if (nowMs <= untilMs && !isFull) break;
+      this.#forget(oldest);
+    }
+    const untilMs = nowMs + Math.max(indexTrustMs, index.bytes / trustedBytesPerMs);
+    this.#indexes.set(tableNumber, { index, untilMs });
+    this.#indexBytes += index.bytes;
+    return index;
+  }
+
+  #forget(tableNumber: number): void {
+    this.#indexBytes -= this.#indexes.get(tableNumber)?.index.bytes ?? 0;
+    this.#indexes.delete(tableNumber);
   }
 
   /**
