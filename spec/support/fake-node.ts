@@ -309,7 +309,7 @@ export class FakeNode {
       disk: {
         files,
         saves: new SaveManager(files, system),
-        transfers: new ValueTransfers(system),
+        transfers: new ValueTransfers(system, '0'.repeat(40)),
         sync: async () => true,
         libraryNames: { atStart: [], save: noop },
       },

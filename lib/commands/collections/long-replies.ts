@@ -21,7 +21,7 @@ import type { KeyElements } from '../../replication/transactions/key-elements.ts
 import { databaseKeyId } from '../../replication/transactions/transaction.ts';
 import type { SnapshotRange } from '../../storage/replica/indexes/index-snapshot.ts';
 import type { CommandContext, Handler } from '../core/command.ts';
-import { finalCursor, formatTransferCursor } from '../core/value-transfers.ts';
+import { finalCursor } from '../core/value-transfers.ts';
 import { argument } from '../protocol/arguments.ts';
 import { atomicOnlyHandler, currentTransaction } from '../transactions/atomic-handler.ts';
 import { canTakeSnapshot, estimatedBytes, SnapshotTransfer } from './snapshot-transfer.ts';
@@ -86,7 +86,7 @@ export function handleIfLong(
     };
     const transfer = new SnapshotTransfer(elements, range, encode);
     const id = call.deps.disk.transfers.add(databaseKeyId(call.session.db, key), transfer);
-    const cursor = formatTransferCursor({ id, position: 0 });
+    const cursor = call.deps.disk.transfers.formatCursor({ id, position: 0 });
     return new SimpleString(`${shape} ${view?.size ?? count} ${cursor}`);
   });
 }

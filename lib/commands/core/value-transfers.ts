@@ -5,7 +5,7 @@ import type { System } from '../../base/runtime/interfaces.ts';
 
 /** A transfer that is idle for this long has been abandoned. */
 const idleMs = 60_000;
-const cursorPattern = /^(\d{1,15}):(\d{1,15})$/;
+const cursorPattern = /^(\d{1,15}):(\d{1,15})(?::([0-9a-f]{40}))?$/;
 
 export const finalCursor = '0';
 export const expiredCursorMessage =
@@ -16,12 +16,17 @@ export interface TransferCursor {
   readonly position: number;
 }
 
-export function formatTransferCursor({ id, position }: TransferCursor): string {
-  return `${id}:${position}`;
+function matchCursor(text: Buffer): readonly (string | undefined)[] {
+  return cursorPattern.exec(text.toString('latin1', 0, 80)) ?? [];
+}
+
+/** Returns the ID of the node that has the cursor's transfer. The cursors of 0.3.0 do not name it. */
+export function transferHolderOf(cursor: Buffer): string | undefined {
+  return matchCursor(cursor)[3];
 }
 
 export function parseTransferCursor(text: Buffer): TransferCursor {
-  const [, id, position] = cursorPattern.exec(text.toString('latin1', 0, 64)) ?? [];
+  const [, id, position] = matchCursor(text);
   if (id === undefined) throw new RedisError('ERR invalid cursor');
   return { id: Number(id), position: Number(position) };
 }
@@ -35,11 +40,17 @@ interface Entry {
 
 export class ValueTransfers {
   readonly #system: Pick<System, 'clock' | 'random'>;
+  readonly #nodeId: string;
   /** The least recently used comes first. */
   readonly #entries = new LinkedMap<number, Entry>();
 
-  constructor(system: Pick<System, 'clock' | 'random'>) {
+  constructor(system: Pick<System, 'clock' | 'random'>, nodeId: string) {
     this.#system = system;
+    this.#nodeId = nodeId;
+  }
+
+  formatCursor({ id, position }: TransferCursor): string {
+    return `${id}:${position}:${this.#nodeId}`;
   }
 
   /** Returns the ID of the new transfer. */

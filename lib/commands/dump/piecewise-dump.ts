@@ -18,7 +18,7 @@ import { entriesPerPack, writeStreamPack, writeStreamTrailer } from '../../redis
 import type { Reply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { databaseKeyId } from '../../replication/transactions/transaction.ts';
-import { anyElementsOf, atomicOnFirstKey } from '../collections/elements.ts';
+import { anyElementsOf } from '../collections/elements.ts';
 import {
   canTakeSnapshot,
   estimatedBytes,
@@ -26,7 +26,7 @@ import {
   SnapshotTransfer,
 } from '../collections/snapshot-transfer.ts';
 import type { Command, CommandContext, Handler } from '../core/command.ts';
-import { finalCursor, formatTransferCursor, parseTransferCursor } from '../core/value-transfers.ts';
+import { finalCursor, parseTransferCursor } from '../core/value-transfers.ts';
 import { lookUpAny } from '../keyspace/access.ts';
 import { HashView } from '../keyspace/hash-view.ts';
 import { firstArgumentKey } from '../metadata/command-metadata.ts';
@@ -34,6 +34,7 @@ import { argument, isKeyword } from '../protocol/arguments.ts';
 import { Stream, toStreamEntry } from '../stream/stream.ts';
 import { currentTransaction } from '../transactions/atomic-handler.ts';
 import { streamTrailer, toRdbCollection, toRdbElements } from './contents.ts';
+import { transferHandler } from './transfer-handler.ts';
 
 /** Returned in place of a large value, so that looking at many keys pins none of them. */
 const startCursor = 'start';
@@ -95,7 +96,7 @@ function firstPiece(call: CommandContext, key: Buffer, elements: KeyElements): R
   return currentTransaction(call).memoize('dump', () => {
     const [header, transfer] = startDump(call, elements);
     const id = call.deps.disk.transfers.add(databaseKeyId(call.session.db, key), transfer);
-    const cursor = formatTransferCursor({ id, position: 0 });
+    const cursor = call.deps.disk.transfers.formatCursor({ id, position: 0 });
     return [cursor, header, transfer.expireAtMs];
   });
 }
@@ -107,7 +108,7 @@ function nextPiece(call: CommandContext, key: Buffer, cursor: Buffer): Reply {
   const transfer = transfers.get(databaseKeyId(call.session.db, key), id, SnapshotTransfer);
   const { bytes, next } = txn.memoize(`piece ${id} ${position}`, () => transfer.read(position));
   if (next !== undefined)
-    return [formatTransferCursor({ id, position: next }), bytes, transfer.expireAtMs];
+    return [transfers.formatCursor({ id, position: next }), bytes, transfer.expireAtMs];
   txn.onCommit(() => {
     transfer.close();
     transfers.delete(id);
@@ -126,5 +127,5 @@ export const piecewiseDumpCommand: Command = {
   syntax: 'key cursor',
   overlaps: true,
   path: 'transaction',
-  handler: atomicOnFirstKey(dump),
+  handler: transferHandler(dump),
 };

@@ -12,7 +12,7 @@ import { ok, type Reply } from '../../redis/resp/reply.ts';
 import type { SnapshotChunks } from '../../replication/transactions/transaction.ts';
 import { databaseKeyId } from '../../replication/transactions/transaction.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
-import { atomicOnFirstKey, elementsAt, installSnapshot } from '../collections/elements.ts';
+import { elementsAt, installSnapshot } from '../collections/elements.ts';
 import {
   type Command,
   type CommandContext,
@@ -20,11 +20,7 @@ import {
   type Handler,
   wallMsOf,
 } from '../core/command.ts';
-import {
-  expiredCursorMessage,
-  formatTransferCursor,
-  parseTransferCursor,
-} from '../core/value-transfers.ts';
+import { expiredCursorMessage, parseTransferCursor } from '../core/value-transfers.ts';
 import { updateKey } from '../keyspace/access.ts';
 import { firstArgumentKey } from '../metadata/command-metadata.ts';
 import { argument, isKeyword, OptionReader } from '../protocol/arguments.ts';
@@ -32,6 +28,7 @@ import { streamMetadataName } from '../stream/stream-format.ts';
 import { currentTransaction } from '../transactions/atomic-handler.ts';
 import { fromRdbCollection } from './contents.ts';
 import { badData, busyKey, decodePayload, parseExpiry, restoreEvent } from './dump-commands.ts';
+import { transferHandler } from './transfer-handler.ts';
 
 /** Chunks that no key references are removed after an hour (dead-element-cleaner.ts). */
 const maxDurationMs = 55 * 60_000;
@@ -131,7 +128,7 @@ const restore: Handler = (call, args) => {
   const readable = transfer.destination.whenReadable();
   while (readable !== undefined) txn.memoize('readable', () => readable);
   txn.storeChunks(db, key, transfer.add(call, position, value, ending !== undefined));
-  if (ending === undefined) return formatTransferCursor({ id, position: position + 1 });
+  if (ending === undefined) return transfers.formatCursor({ id, position: position + 1 });
   txn.onCommit(() => transfers.delete(id));
   return install(call, key, transfer, ending);
 };
@@ -167,5 +164,5 @@ export const piecewiseRestoreCommand: Command = {
   syntax: 'key cursor serialized-value [END unix-time-milliseconds [REPLACE]]',
   overlaps: true,
   path: 'transaction',
-  handler: atomicOnFirstKey(restore),
+  handler: transferHandler(restore),
 };

@@ -3,6 +3,7 @@
  * RENAME or MSETNX.
  */
 
+import { mapDefined } from '../../base/arrays.ts';
 import { assert } from '../../base/assert.ts';
 import { pooledCopy } from '../../base/bytes.ts';
 import { notLoaded } from '../../base/errors.ts';
@@ -152,6 +153,8 @@ export interface AtomicHandlerOptions {
   readonly maySplit?: boolean;
   /** See `TransactionOptions`. */
   readonly looksUp?: PointLookupMode | undefined;
+  /** Returns `TransactionOptions.executor`. */
+  readonly executorOf?: (args: readonly Buffer[]) => string | undefined;
   /** Returns the destination key of a command whose other keys are only sources. */
   readonly targetOf?: (args: readonly Buffer[]) => Buffer;
   /**
@@ -173,7 +176,15 @@ export function atomicHandler(
   handler: Handler,
   keysOf: (args: readonly Buffer[]) => readonly Buffer[],
   crossShard: Handler = handler,
-  { looksUp, targetOf, isForwardable, traits, takesHandle, maySplit }: AtomicHandlerOptions = {},
+  {
+    looksUp,
+    executorOf,
+    targetOf,
+    isForwardable,
+    traits,
+    takesHandle,
+    maySplit,
+  }: AtomicHandlerOptions = {},
 ): Handler {
   const submit: Handler = (call, borrowedArgs) => {
     let args = borrowedArgs;
@@ -186,7 +197,7 @@ export function atomicHandler(
         (isForwardable && !deps.keyspace.transactions.mayRunHere(db, keys)));
     const batch = (): Batch => ({ watched: [], commands: [args], isCounted: true, takesHandle });
     const options: TransactionOptions<Reply> = {
-      keys: keys.map((key) => ({ db, key })),
+      keys: mapDefined(keys, (key) => ({ db, key })),
       r,
       w,
       looksUp,
@@ -196,6 +207,7 @@ export function atomicHandler(
       traits,
       remote: mayForward ? new RemoteBatch(call, batch, unwrapSingleReply) : undefined,
       target: targetOf && pooledCopy(targetOf(args)),
+      executor: executorOf?.(args),
       keyByKey: maySplit && !isStrictCall(call) ? () => handler(call, args) : undefined,
       otherwise: () => {
         if (keys.length > 1) requireAtomicityWaiver(call);
@@ -262,7 +274,7 @@ function asQueue(
 export function atomicOnlyHandler(
   handler: Handler,
   keysOf: (args: readonly Buffer[]) => readonly Buffer[],
-  options: Pick<AtomicHandlerOptions, 'looksUp' | 'takesHandle'> = {},
+  options: Pick<AtomicHandlerOptions, 'executorOf' | 'looksUp' | 'takesHandle'> = {},
 ): Handler {
   const crossShard = createCrossShardRejection(keysOf);
   return atomicHandler(handler, keysOf, crossShard, { ...options, isForwardable: true });

@@ -1,5 +1,6 @@
 /** Executes the command batches that other nodes forward (forwarding/forwarded-batch.ts). */
 
+import { mapDefined } from '../../base/arrays.ts';
 import { hasCode, RedisError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { isPromise } from '../../base/maybe-promise.ts';
@@ -35,7 +36,7 @@ export function runForwardedBatch(
   session.isReplaying = batch.isReplaying === true;
   session.takesHandle = batch.takesHandle === true;
   const table = session.isReplaying ? replayCommands() : canonicalCommands;
-  const queue = commands.map((args) => queuedCommand(table, args));
+  const queue = mapDefined(commands, (args) => queuedCommand(table, args));
   const respond = (reply: Reply): MaybePromise<Buffer> => {
     const published = deps.connections.pubsub.settled();
     if (!isPromise(published)) return encodeResponse(call, reply);

@@ -218,6 +218,8 @@ export interface TransactionOptions<T = unknown> {
   readonly remote?: RemoteTransaction<T> | undefined;
   /** The destination key of a transaction whose other keys are only sources. */
   readonly target?: Buffer | undefined;
+  /** The ID of a member whose memory the transaction needs. It is bypassed only once it is down. */
+  readonly executor?: string | undefined;
   /** For a forwarded transaction, the monotonic time at which its sender stops waiting. */
   readonly deadlineMs?: number | undefined;
   /** For a forwarded transaction, encodes the reply that its receipt keeps. */

@@ -231,7 +231,7 @@ function createCommandDeps(
           () => false,
         ),
       saves,
-      transfers: new ValueTransfers(components.system),
+      transfers: new ValueTransfers(components.system, topology.identity.nodeId.toString('hex')),
       libraryNames: components.libraryNames,
     },
     metrics: {

@@ -67,12 +67,13 @@ async function restore(ring: SimRing, pieces: readonly Buffer[], ...ending: (str
 async function dump(
   ring: SimRing,
   between: () => Promise<unknown> = async () => {},
+  node = 0,
 ): Promise<object> {
   const writer = new RdbWriter();
   let cursor = '0';
   do {
     const args = ['DYN.DUMP', 'k', cursor].map((word) => Buffer.from(word));
-    const reply = await ring.time.run(ring.at(0).begin(ring.session(0), args));
+    const reply = await ring.time.run(ring.at(node).begin(ring.session(node), args));
     const [next, piece] = reply as [string, Buffer];
     cursor = `${next}`;
     writer.bytes(piece);
@@ -116,6 +117,29 @@ describe('DYN.DUMP and DYN.RESTORE', () => {
     expect(writes).to.deep.equal([]);
     expect(found).to.deep.equal({ type: 'list', items });
   });
+
+  for (const when of ['before', 'during']) {
+    it(`continue on the same node if the coordinator is briefly silent ${when} the dump`, async () => {
+      const ring = await new SimRing(2, { nodes: 3 }).bootstrap();
+      const items = Array.from({ length: 2000 }, (_, at) => `${at}`.padEnd(1000, '.'));
+      await ring.run(0, 'RPUSH', 'k', ...items);
+      await ring.time.advance(2000);
+      const [first = '', ...others] = (await ring.run(0, 'DYN.RING', 'OWNERS', 'k')) as string[];
+      const silence = () => {
+        for (const other of others) {
+          ring.network.hold(first, other);
+          ring.time.timers().after(400, () => ring.network.release(first, other));
+        }
+      };
+      if (when === 'before') silence();
+      const between = async () => {
+        await ring.time.advance(2000);
+        if (when === 'during') silence();
+      };
+      const client = Number(others[1]?.slice(1)) - 1;
+      expect(await dump(ring, between, client)).to.deep.equal({ type: 'list', items });
+    });
+  }
 
   it('refuse invalid input and leave the key as it was', async () => {
     const ring = await new SimRing(3, { nodes: 1 }).bootstrap();

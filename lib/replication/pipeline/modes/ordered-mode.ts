@@ -208,10 +208,16 @@ export class OrderedMode extends RingMode {
     return !hasExecuted || waitsFor === this.#commit;
   }
 
-  preferredExecutor({ isForwardable, slots }: WriteRequest): number | undefined {
-    return isForwardable && slots.length === 1
-      ? this.coordinators.executorOf(slots[0] ?? 0)
-      : undefined;
+  preferredExecutor({ executor, isForwardable, retries, slots }: WriteRequest): number | undefined {
+    const { ring } = this.#deps;
+    const slot = slots[0] ?? 0;
+    if (!isForwardable || slots.length !== 1) return undefined;
+    const member = executor === undefined ? undefined : ring.numberOf(executor);
+    const isAble =
+      member !== undefined && !ring.isDown(member) && ring.ownersOf(slot).includes(member);
+    return isAble && !retries?.excluded.includes(member)
+      ? member
+      : this.coordinators.executorOf(slot);
   }
 
   beginAttempt(request: WriteRequest, member: number): void {
@@ -238,8 +244,8 @@ export class OrderedMode extends RingMode {
   }
 
   /** A retry waits longer, because the request itself may have caused the stall. */
-  failsOverEarly({ retries }: WriteRequest): boolean {
-    return !(retries?.lastError instanceof NoResponseError);
+  failsOverEarly({ executor, retries }: WriteRequest): boolean {
+    return executor === undefined && !(retries?.lastError instanceof NoResponseError);
   }
 
   override mustWait(records: LoadedRecords, request: WriteRequest): boolean {

@@ -3,6 +3,7 @@
  * it needs more data, and is then run again.
  */
 
+import { mapDefined } from '../../../base/arrays.ts';
 import { assert } from '../../../base/assert.ts';
 import { RedisError } from '../../../base/errors.ts';
 import type { MaybePromise } from '../../../base/maybe-promise.ts';
@@ -38,7 +39,7 @@ export class TransactionRequest<T = unknown> extends WriteRequest<T> {
     super(
       originOf(options),
       options.traits?.overwrites === true ? 'overwrite' : 'modify',
-      distinctKeys(options.keys.map(({ db, key }) => locator.locate(db, key))),
+      distinctKeys(mapDefined(options.keys, ({ db, key }) => locator.locate(db, key))),
     );
     this.options = options;
     this.#body = body;
@@ -87,6 +88,10 @@ export class TransactionRequest<T = unknown> extends WriteRequest<T> {
 
   override get otherwise(): (() => MaybePromise<T>) | undefined {
     return this.options.otherwise;
+  }
+
+  override get executor(): string | undefined {
+    return this.options.executor;
   }
 
   override get recipient(): PopRecipient | undefined {

@@ -214,6 +214,11 @@ export abstract class WriteRequest<T = unknown> implements TimeoutListener {
     return undefined;
   }
 
+  /** See `TransactionOptions`. */
+  get executor(): string | undefined {
+    return undefined;
+  }
+
   get recipient(): PopRecipient | undefined {
     return undefined;
   }
