@@ -11,6 +11,7 @@
 import type { Timestamp } from '../../lib/model/causal/hybrid-clock.ts';
 import type { Sibling } from '../../lib/model/causal/record.ts';
 import { coversDot, type Dot, type VersionVector } from '../../lib/model/causal/version-vector.ts';
+import { maxBatchSize } from '../../lib/replication/pipeline/requests/batch.ts';
 
 export interface KnownWrite {
   readonly dot: Dot;
@@ -79,6 +80,7 @@ export class KeyHistory {
     if (this.removers.some(({ endedAtMs }) => write.firstSeenAtMs <= endedAtMs)) return true;
     return this.writes.some((other) => {
       if (other === write || !coversDot(vv, other.dot)) return false;
+      if (precedesInBatch(write, other)) return true;
       return other.claims === undefined || coversDot(other.claims, write.dot);
     });
   }
@@ -92,6 +94,16 @@ export class KeyHistory {
     }
     return latest;
   }
+}
+
+/**
+ * A coordinator stores only the last of a batch's writes to a key. The others can still reach an owner
+ * afterwards, as copies beyond the majority.
+ */
+function precedesInBatch(write: KnownWrite, last: KnownWrite): boolean {
+  const ticks = last.dot.timestamp - write.dot.timestamp;
+  const isSameBatch = write.dot.actor === last.dot.actor && ticks > 0 && ticks < maxBatchSize;
+  return isSameBatch && write.host === undefined && write.firstSeenAtMs >= last.firstSeenAtMs;
 }
 
 export function siblingContent({ order, kind, expireAtMs, bytes }: Sibling): string {

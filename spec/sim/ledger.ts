@@ -373,7 +373,9 @@ export class WriteLedger {
     const { actor } = write.dot;
     const earlier = history.previousDot(write.dot);
     const isKnown =
-      earlier === undefined || coversDot(joinVectors(old.vv, history.purged), earlier);
+      earlier === undefined ||
+      earlier.timestamp <= this.flushedUpTo ||
+      coversDot(joinVectors(old.vv, history.purged), earlier);
     if (!isKnown) {
       this.#reportViolation(
         'I11',
