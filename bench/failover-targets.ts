@@ -17,20 +17,20 @@ export interface FailoverTarget {
   close(): Promise<void>;
 }
 
-export function startFailoverTarget(name: string): Promise<FailoverTarget> {
+export function startFailoverTarget(name: string, nodes: number): Promise<FailoverTarget> {
   if (name === 'sentinel') return startSentinel();
-  if (name === 'strict' || name === 'default') return startRing(name === 'strict');
+  if (name === 'strict' || name === 'default') return startRing(name === 'strict', nodes);
   throw new Error(`unknown target ${name}`);
 }
 
-/** The clients use the four nodes that stay healthy. */
-async function startRing(isStrict: boolean): Promise<FailoverTarget> {
+/** The clients use the nodes that stay healthy. */
+async function startRing(isStrict: boolean, nodes: number): Promise<FailoverTarget> {
   const harness = new TrialHarness(['links']);
   const ring = await harness.start({
-    nodes: 5,
+    nodes,
     directives: ['--quorum-strict', isStrict ? 'yes' : 'no'],
   });
-  const others = [1, 2, 3, 4];
+  const others = [...ring.nodes.keys()].slice(1);
   const clients = [...others, ...others].map((index) => ring.node(index).connect());
   return {
     clients,

@@ -1,8 +1,8 @@
 /**
- * Measures the latency of an open-loop mix while one server fails: on five nodes in strict and in
+ * Measures the latency of an open-loop mix while one server fails: on a ring in strict and in
  * default mode, and on Redis with two replicas and three Sentinels.
  *
- *   npm run bench:failover -- [--rate n] [--report] [strict | default | sentinel ...]
+ *   npm run bench:failover -- [--rate n] [--nodes n] [--report] [strict | default | sentinel ...]
  *
  * --report writes bench/results/failover.md and its chart.
  */
@@ -18,7 +18,11 @@ import { type FailoverTarget, faultNames, startFailoverTarget } from './failover
 
 const { values, positionals } = parseOptions(
   import.meta.url,
-  { rate: { type: 'string', default: '500' }, report: { type: 'boolean', default: false } },
+  {
+    nodes: { type: 'string', default: '5' },
+    rate: { type: 'string', default: '500' },
+    report: { type: 'boolean', default: false },
+  },
   true,
 );
 const [warmUpMs, faultMs, periodMs, bucketMs] = [10_000, 4000, 12_000, 250];
@@ -90,7 +94,7 @@ const rows = [
 ];
 const series: Series[] = [];
 for (const name of positionals.length > 0 ? positionals : ['strict', 'default', 'sentinel']) {
-  const target = await startFailoverTarget(name);
+  const target = await startFailoverTarget(name, Number(values.nodes));
   const samples = await measure(target).finally(target.close);
   // Each window starts early, to include the requests that were in flight.
   const cells = faultNames.map((_, at) => summarize(samples, at * periodMs - bucketMs, periodMs));
@@ -111,7 +115,7 @@ if (values.report) {
     to: (at * periodMs + faultMs) / 1000,
   }));
   const panels = [{ y: { label: 'Slowest request (ms)', isLog: true }, series }];
-  const method = `\`npm run bench:failover\` at ${values.rate} requests per second. Each cell gives the p99.9 over ${periodMs / 1000} s, which start with a fault of ${faultMs / 1000} s.`;
+  const method = `\`npm run bench:failover\` on ${values.nodes} nodes at ${values.rate} requests per second. Each cell gives the p99.9 over ${periodMs / 1000} s, which start with a fault of ${faultMs / 1000} s.`;
   writeFileSync(
     join(root, 'bench/results/failover.svg'),
     renderChartSvg({ title, x: { label: 'Seconds' }, panels, marks }),

@@ -182,6 +182,14 @@ const mixes = {
 export type MixName = keyof typeof mixes;
 export const mixNames = Object.keys(mixes) as readonly MixName[];
 
+/** Puts a plain SET in a transaction, which is fenced outside strict mode too. */
+export function fencePlainSet(request: Request): Request {
+  const isPlainSet = /^(set \S+ \S+( px \d+)?$|p?setex )/.test(
+    request.commands[0]?.join(' ') ?? '',
+  );
+  return isPlainSet ? { ...request, isTransaction: true } : request;
+}
+
 /** Generates random requests for all clients of one history. */
 export class RequestMix {
   readonly #random: SeededRandom;

@@ -2,7 +2,7 @@
 import { SeededRandom } from '../sim/seeded-random.ts';
 import { RawClient, type RawReply } from '../support/raw-client.ts';
 import type { Reply } from './history.ts';
-import { mixNames, RequestMix } from './mix.ts';
+import { fencePlainSet, mixNames, RequestMix } from './mix.ts';
 import { type Connection, HistoryRecorder } from './recorder.ts';
 
 const timeoutMs = 15_000;
@@ -17,6 +17,7 @@ export interface HistoryOptions {
   /** Number of requests per client. */
   readonly requests: number;
   readonly maxThinkMs: number;
+  readonly fencesPlainSets?: boolean;
   /** Clients keep sending requests until this promise resolves. */
   readonly until?: Promise<unknown>;
 }
@@ -39,7 +40,8 @@ export async function recordHistory(options: HistoryOptions): Promise<HistoryRec
     for (let left = options.requests; left > 0 || !isDone; left -= 1) {
       if (options.maxThinkMs > 0) await sleep(random.below(options.maxThinkMs + 1));
       link ??= await connect(() => options.portOf(node));
-      if (await recorder.perform(link, { client, node }, mix.next())) continue;
+      const request = options.fencesPlainSets ? fencePlainSet(mix.next()) : mix.next();
+      if (await recorder.perform(link, { client, node }, request)) continue;
       link.close();
       link = undefined;
     }

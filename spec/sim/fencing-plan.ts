@@ -1,6 +1,6 @@
 /** Linearizability plans for fenced requests, which run in strict mode unless stated. */
 
-import { mixNames, RequestMix } from '../linearizability/mix.ts';
+import { fencePlainSet, mixNames, RequestMix } from '../linearizability/mix.ts';
 import type { LinearAction, LinearPlan } from './linear-plan.ts';
 import type { SeededRandom } from './seeded-random.ts';
 import { randomStream } from './seeded-random.ts';
@@ -21,7 +21,7 @@ export function createFencingPlan(seed: number): LinearPlan {
   if (random.chance(0.25)) kinds.push(nodes > 3 && random.chance(0.5) ? 'leave' : 'join');
   const actions = kinds.map((kind) => randomAction(random, kind, nodes, random.between(50, 1200)));
   const n = nodes === 5 && random.chance(0.25) ? 5 : 3;
-  return { ...createStrictPlan(seed, random, nodes, actions), trouble: 'fencing', strictN: n };
+  return { ...createStrictPlan(seed, random, nodes, actions), trouble: 'fencing', fencedN: n };
 }
 
 /** One fault, which the clients of the other nodes must not notice. */
@@ -36,7 +36,7 @@ export function createFailoverPlan(seed: number): LinearPlan {
   );
   const isNodeFault = nodeFaults.some((kind) => kind === action.kind);
   const plan = createStrictPlan(seed, random, nodes, [action]);
-  return { ...plan, trouble: 'failover', strictN: 3, mayFail: isNodeFault ? [action.node] : [] };
+  return { ...plan, trouble: 'failover', fencedN: 3, mayFail: isNodeFault ? [action.node] : [] };
 }
 
 /** A node removes a key's expiry as it is cut off, and the others read the key after that time. */
@@ -61,18 +61,15 @@ export function createLateProposalPlan(seed: number): LinearPlan {
     trouble: 'fencing',
     // The checker alone accepts a key that returns after its expiry.
     lastReply: seed % 2 === 0 ? '[null]' : 'null',
-    strictN: 3,
+    fencedN: 3,
   };
 }
 
-/** Runs a plan with the default settings. A plain SET is put in a transaction, which is always fenced. */
 export function withDefaultSettings(plan: LinearPlan): LinearPlan {
-  const operations = plan.operations.map((step) => {
-    const isPlainSet = /^(set \S+ \S+( px \d+)?$|p?setex )/.test(
-      step.request.commands[0]?.join(' ') ?? '',
-    );
-    return isPlainSet ? { ...step, request: { ...step.request, isTransaction: true } } : step;
-  });
+  const operations = plan.operations.map((step) => ({
+    ...step,
+    request: fencePlainSet(step.request),
+  }));
   return { ...plan, operations, mayGoSloppy: true };
 }
 

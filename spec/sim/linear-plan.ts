@@ -40,8 +40,8 @@ export interface LinearPlan {
   readonly seed: number;
   readonly trouble: LinearScenario | 'fencing' | 'failover';
   /** Enables strict mode with this many owners. */
-  readonly strictN?: number;
-  /** Runs with `quorum-strict no`. `strictN` then only sets the number of owners. */
+  readonly fencedN?: number;
+  /** Runs with `quorum-strict no`. `fencedN` then only sets the number of owners. */
   readonly mayGoSloppy?: boolean;
   /** If set, only the clients of these nodes may get errors. */
   readonly mayFail?: readonly number[];

@@ -26,8 +26,8 @@ const seedsPerCandidate = 12;
 const clockErrorMs = { exact: 2, skewed: 10 };
 
 export async function simulateLinear(plan: LinearPlan): Promise<SimOutcome> {
-  const { seed, trouble, mix, offsetsMs, appendfsync, strictN, mayFail, mayGoSloppy } = plan;
-  const n = strictN ?? 3;
+  const { seed, trouble, mix, offsetsMs, appendfsync, fencedN, mayFail, mayGoSloppy } = plan;
+  const n = fencedN ?? 3;
   const ring = new SimRing(seed, {
     nodes: offsetsMs.length,
     offsetsMs,
@@ -36,7 +36,7 @@ export async function simulateLinear(plan: LinearPlan): Promise<SimOutcome> {
     directives: {
       partitions: '8',
       appendfsync,
-      'quorum-strict': strictN && !mayGoSloppy ? 'yes' : 'no',
+      'quorum-strict': fencedN && !mayGoSloppy ? 'yes' : 'no',
     },
   });
   const failures: string[] = [];
@@ -60,7 +60,7 @@ export async function simulateLinear(plan: LinearPlan): Promise<SimOutcome> {
     const lastReply = JSON.stringify(recorder.operations.at(-1)?.reply);
     if (lastReply !== (plan.lastReply ?? lastReply))
       failures.push(`the last reply was ${lastReply}`);
-    if (strictN) await requireRecovery(ring, plan);
+    if (fencedN) await requireRecovery(ring, plan);
   } catch (error) {
     unhandled(error);
   } finally {

@@ -1,7 +1,7 @@
 /**
  * Linearizability trials. Clients on all nodes of a three-node ring contend for a few keys while
  * the ring is healthy or has a mild fault: pauses, clean restarts or clock skew. The history of
- * each round is checked against a model of a single Redis server. Strict mode is checked under severe faults, on five nodes too.
+ * each round is checked against a model of a single Redis server. Fencing is checked under severe faults, on five nodes too.
  */
 
 import { checkLinearizability, formatFinding } from '../linearizability/checker.ts';
@@ -93,19 +93,27 @@ async function injectSevereFaults(
   await ring.waitUntilAllUp();
 }
 
-export const strictTrials: readonly Trial[] = [3, 5].map((size) => ({
-  name: `strict-${size}`,
-  summary: `checks that strict mode on ${size} nodes is linearizable under kills, pauses and cuts (--minutes, --seed)`,
-  fixtures: ['links'],
-  async run(report, harness, options) {
-    const ring = await harness.start({ nodes: size, directives: ['--quorum-strict', 'yes'] });
-    await runRounds(
-      new Rounds(ring, (_, random) => injectSevereFaults(harness, random), false, true),
-      report,
-      options,
-    );
-  },
-}));
+/** The mode of a ring that suffers severe faults. */
+type FencingMode = 'strict' | 'default';
+
+export const fencingTrials: readonly Trial[] = [3, 5].flatMap((size) => [
+  fencingTrial('strict', size),
+  fencingTrial('default', size),
+]);
+
+function fencingTrial(mode: FencingMode, size: number): Trial {
+  return {
+    name: `${mode}-${size}`,
+    summary: `checks that ${mode} mode on ${size} nodes is linearizable under kills, pauses and cuts (--minutes, --seed)`,
+    fixtures: ['links'],
+    async run(report, harness, options) {
+      const directives = mode === 'strict' ? ['--quorum-strict', 'yes'] : [];
+      const ring = await harness.start({ nodes: size, directives });
+      const inject: InjectFault = (_, random) => injectSevereFaults(harness, random);
+      await runRounds(new Rounds(ring, inject, false, mode), report, options);
+    },
+  };
+}
 
 async function runRounds(
   rounds: Rounds,
@@ -127,20 +135,17 @@ class Rounds {
   readonly #ring: RingProcess;
   readonly #inject: InjectFault;
   readonly #hasClockSkew: boolean;
-  readonly #isStrict: boolean;
+  readonly #mode: FencingMode | undefined;
   readonly #errorCounts = new Map<string, number>();
   #rounds = 0;
   #operations = 0;
   /** Number of keys whose history was too concurrent for the linearizability search to finish. */
   #undecided = 0;
-  /**
-   * Number of rounds left unchecked because a node was suspected dead, which exceeds the intended
-   * fault.
-   */
+  /** Number of rounds that were left unchecked. */
   #skipped = 0;
 
-  constructor(ring: RingProcess, inject: InjectFault, hasClockSkew: boolean, isStrict = false) {
-    this.#isStrict = isStrict;
+  constructor(ring: RingProcess, inject: InjectFault, hasClockSkew: boolean, mode?: FencingMode) {
+    this.#mode = mode;
     this.#ring = ring;
     this.#inject = inject;
     this.#hasClockSkew = hasClockSkew;
@@ -151,16 +156,16 @@ class Rounds {
     return [
       `${this.#rounds} rounds, ${this.#operations} operations, ${this.violations} violations`,
       `${this.#undecided} undecided`,
-      `${this.#skipped} not checked because a node was suspected dead`,
+      `${this.#skipped} not checked because ${this.#mode ? 'a write was sloppy' : 'a node was suspected dead'}`,
       ...errors,
     ].join('; ');
   }
 
   async run(seed: number): Promise<void> {
     const random = new SeededRandom(seed);
-    const isBusyRound = !this.#isStrict && seed % busyRoundInterval === 0;
+    const isBusyRound = this.#mode === undefined && seed % busyRoundInterval === 0;
     const isEager = random.chance(0.5);
-    const before = await this.#suspicions();
+    const before = await this.#exemptions();
     const until = this.#inject(this.#ring, random);
     const groups = isBusyRound ? 6 : 3;
     const clients = isBusyRound ? 30 : random.between(3, 6);
@@ -172,13 +177,14 @@ class Rounds {
             { length: clients },
             (__, client) => client % this.#ring.nodes.length,
           ),
+          fencesPlainSets: this.#mode === 'default',
           portOf: (node) => this.#ring.node(node).port,
           maxThinkMs: isEager && !isBusyRound ? 1 : 10,
         }),
       ),
     );
     this.#rounds += 1;
-    const isSkipped = !this.#isStrict && (await this.#suspicions()) !== before;
+    const isSkipped = (await this.#exemptions()) !== before;
     if (isSkipped) this.#skipped += 1;
     const errorMs = this.#hasClockSkew ? clockErrorMs.apart : clockErrorMs.exact;
     const clocks = {
@@ -202,7 +208,10 @@ class Rounds {
     }
   }
 
-  async #suspicions(): Promise<string> {
-    return (await readInfoField(this.#ring.nodes, 'suspicions_refuted')).join();
+  /** Counts the events that exempt a round: sloppy writes, or suspicions where faults should be mild. */
+  async #exemptions(): Promise<string> {
+    if (this.#mode === 'strict') return '';
+    const field = this.#mode === 'default' ? 'writes_sloppy' : 'suspicions_refuted';
+    return (await readInfoField(this.#ring.nodes, field)).join();
   }
 }

@@ -95,6 +95,7 @@ async function checkSloppyQuorum(
     report.log(`SETs: ${later}`);
     await checkReads(report, ring, side, acknowledged.slice(0, keysCount));
     await checkReads(report, ring, side, written);
+    await checkSloppyReads(report, ring, side, acknowledged.slice(0, keysCount));
     acknowledged.push(...written);
     await runConcurrently(keysCount / 10, concurrency, async (index) => {
       const { client } = ring.node(pickRandom(side.members));
@@ -184,6 +185,30 @@ async function checkReads(
   const prefix = keys[0]?.split(':')[0] ?? '';
   report.log(`${prefix} read by ${name}: ${[...replyCounts].map((a) => a.join(' x ')).join(', ')}`);
   report.checkNone(`the ${name}-node side returns ${prefix} keys or UNAVAILABLE, never nil`, wrong);
+}
+
+async function checkSloppyReads(
+  report: TrialReport,
+  ring: RingProcess,
+  { name, members }: Side,
+  keys: readonly string[],
+): Promise<void> {
+  const configure = (value: string) =>
+    Promise.all(members.map((at) => ring.node(at).client.config('SET', 'sloppy-reads', value)));
+  const wrong: string[] = [];
+  await configure('yes');
+  await runConcurrently(keys.length, concurrency, async (index) => {
+    const key = keys[index] ?? '';
+    const node = ring.node(pickRandom(members));
+    const hasOwner = (await ownersOf(node, key)).some((owner) => members.includes(owner));
+    const found = await node.client.get(key).catch(errorPrefix);
+    if (found !== (hasOwner ? valueForKey(key) : 'UNAVAILABLE')) wrong.push(`GET ${key}: ${found}`);
+  });
+  await configure('no');
+  report.checkNone(
+    `with sloppy reads, the ${name}-node side reads every key that has an owner there`,
+    wrong,
+  );
 }
 
 async function checkRecovery(

@@ -24,7 +24,7 @@ import { healTrial } from './heal.ts';
 import { jobTrials } from './jobs.ts';
 import { largeHashTrials } from './large-hash.ts';
 import { leaderboardTrials } from './leaderboard.ts';
-import { linearizabilityTrials, strictTrials } from './linearizability.ts';
+import { fencingTrials, linearizabilityTrials } from './linearizability.ts';
 import { migrationTrials } from './migration.ts';
 import { soakTrial } from './months.ts';
 import { partitionTrial } from './partition.ts';
@@ -49,7 +49,7 @@ const trials: readonly Trial[] = [
     twoOperatorsTrial,
     clusterClientsTrial,
   ],
-  ...[soakTrial, ...steadyStateTrials, ...jobTrials, ...linearizabilityTrials, ...strictTrials],
+  ...[soakTrial, ...steadyStateTrials, ...jobTrials, ...linearizabilityTrials, ...fencingTrials],
   ...[...beyondMemoryTrials, ...largeHashTrials, ...leaderboardTrials, ...migrationTrials],
 ];
 /** Maps former trial names to the trials that replaced them. */
