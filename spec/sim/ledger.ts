@@ -361,6 +361,13 @@ export class WriteLedger {
     watched.lastTimestamp = Math.max(watched.lastTimestamp, dot.timestamp);
   }
 
+  /** A coordinator knows such a write from its proposal, but never stores it. */
+  #wasFlushedInFlight(history: KeyHistory, dot: KnownWrite['dot']): boolean {
+    const isUnstored =
+      this.#options.isOrdered?.() === true && history.find(dot)?.host === undefined;
+    return isUnstored && dot.timestamp <= this.flushedUpTo;
+  }
+
   /**
    * Records the versions that a write may supersede when its coordinator stores it, and checks I11.
    */
@@ -374,7 +381,7 @@ export class WriteLedger {
     const earlier = history.previousDot(write.dot);
     const isKnown =
       earlier === undefined ||
-      earlier.timestamp <= this.flushedUpTo ||
+      this.#wasFlushedInFlight(history, earlier) ||
       coversDot(joinVectors(old.vv, history.purged), earlier);
     if (!isKnown) {
       this.#reportViolation(

@@ -39,7 +39,7 @@ export interface LinearAction {
 export interface LinearPlan {
   readonly seed: number;
   readonly trouble: LinearScenario | 'fencing' | 'failover';
-  /** Enables strict mode with this many owners. */
+  /** The number of owners in a plan for fenced requests, which is strict unless `mayGoSloppy`. */
   readonly fencedN?: number;
   /** Runs with `quorum-strict no`. `fencedN` then only sets the number of owners. */
   readonly mayGoSloppy?: boolean;
