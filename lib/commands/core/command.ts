@@ -160,7 +160,7 @@ export class CommandEntry implements CommandMetadata {
     name = row.name,
   ) {
     const fullName = parent === undefined ? row.name : `${parent.row.name}|${row.name}`;
-    this.row = row;
+    this.row = withUniformShape(row);
     this.name = name;
     this.fullName = fullName;
     this.isRenamed = name !== row.name || parent?.isRenamed === true;
@@ -403,4 +403,34 @@ export class CommandIndex {
     const entry = this.find(name.split('|').map((part) => Buffer.from(part)));
     return entry?.fullName === name ? entry : undefined;
   }
+}
+
+/** Rows of different shapes would make V8 discard the dispatcher's optimized code for each new command. */
+function withUniformShape(row: Command): Command {
+  const blank: { [Field in keyof Required<Command>]: unknown } = {
+    name: undefined,
+    arity: undefined,
+    flags: undefined,
+    keys: undefined,
+    channels: undefined,
+    keyCountAt: undefined,
+    countedKeyStep: undefined,
+    keysAfter: undefined,
+    targetsAfter: undefined,
+    takesEffectOnCommit: undefined,
+    looksUp: undefined,
+    sloppy: undefined,
+    mayReplicate: undefined,
+    group: undefined,
+    since: undefined,
+    summary: undefined,
+    syntax: undefined,
+    overlaps: undefined,
+    path: undefined,
+    takesScriptSource: undefined,
+    allowedFromPeers: undefined,
+    subcommands: undefined,
+    handler: undefined,
+  };
+  return Object.assign(blank, row);
 }
