@@ -88,6 +88,23 @@ export function awaitAll<T>(
   return done;
 }
 
+/** Returns the result or the exception of `start` as a `Deferred`, and creates one only if necessary. */
+export function toDeferred<T>(start: () => MaybePromise<T>): Deferred<T> {
+  let result: MaybePromise<T>;
+  try {
+    result = start();
+  } catch (error) {
+    const failed = new Deferred<T>();
+    failed.reject(error);
+    return failed;
+  }
+  if (result instanceof Deferred) return result;
+  const deferred = new Deferred<T>();
+  if (isPromise(result)) addListener(result, deferred as Listener<T>);
+  else deferred.resolve(result);
+  return deferred;
+}
+
 export function noop(): void {}
 
 /** See `Deferred`. */

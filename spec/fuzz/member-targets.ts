@@ -70,6 +70,10 @@ import {
   type SavedImport,
 } from '../../lib/commands/replicaof/import-state.ts';
 import { decodeLayout, encodeLayout } from '../../lib/model/ring/layout.ts';
+import {
+  decodeLeaseResponse,
+  encodeLeaseResponse,
+} from '../../lib/replication/locks/lease-messages.ts';
 import { decodeAcceptorRow } from '../../lib/replication/ordered/acceptor-store.ts';
 import {
   decodeOrderedMessage,
@@ -321,13 +325,21 @@ export const memberTargets: readonly FuzzTarget[] = [
     write: encodeVitals,
     read: decodeVitals,
   }),
+  codecTarget('lease response', {
+    values: [
+      { waitedMs: 3, extraMs: 0, hasUnfencedWrites: true },
+      { waitedMs: 300, extraMs: 20, hasUnfencedWrites: false },
+    ],
+    write: encodeLeaseResponse,
+    read: decodeLeaseResponse,
+  }),
   codecTarget('ordered request', {
     values: sampleMessages,
     write: encodeOrderedMessage,
     read: decodeOrderedMessage,
   }),
   codecTarget('ordered response', {
-    values: sampleResponses,
+    values: [...sampleResponses, { status: 'ok', unfencedSlots: [0, 16_383] }],
     write: encodeOrderedResponse,
     read: decodeOrderedResponse,
   }),

@@ -297,6 +297,7 @@ export class ReplicationTestNode {
       acceptorStore: new AcceptorStore(replicaHarness.store, system, new Map()),
       failover: new Failover({
         health: {
+          hasSilentPeer: false,
           isSilent: () => false,
           isSteady: (member) => !view.isDown(member),
           maySeemSilent: () => false,
@@ -312,6 +313,7 @@ export class ReplicationTestNode {
       leadership: {
         isServing: true,
         grantsLeases: true,
+        changes: 0,
         isChanging: false,
         run: (operation) => operation(),
         lostLeadershipSince: () => false,

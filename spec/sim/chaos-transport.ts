@@ -197,8 +197,8 @@ export class ChaosTransport implements Transport {
     return this.#inner.traffic(peer);
   }
 
-  refreshToken(peer: PeerId): void {
-    this.#inner.refreshToken(peer);
+  refreshToken(peer: PeerId, maxAgeMs?: number): void {
+    this.#inner.refreshToken(peer, maxAgeMs);
   }
 
   onConnected(listener: (peer: PeerId, address: PeerAddress) => void): void {

@@ -4,6 +4,7 @@ import { expect } from 'chai';
 import { Deferred, noop } from '../../lib/base/maybe-promise.ts';
 import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import { PeerError, type Transport } from '../../lib/cluster/transport/transport.ts';
+import { decodeOrderedMessage } from '../../lib/replication/ordered/ordered-messages.ts';
 import { SplitRing } from './split-ring.ts';
 
 describe('fencing by default', () => {
@@ -44,6 +45,16 @@ describe('fencing by default', () => {
       ring.time.timers().after(afterMs, () => lost.reject(new PeerError('lost')));
       return lost;
     };
+  }
+
+  /** Keeps a node's matching calls from being sent, until `lose` fails them. */
+  function withholdCalls(node: number, matches: (kind: number, body: Buffer) => boolean) {
+    const transport = ring.at(node).transport as Transport;
+    const call = transport.call.bind(transport);
+    const withheld = new Deferred<Buffer>();
+    transport.call = (peer, kind, body, ...rest) =>
+      withheld.pending && matches(kind, body) ? withheld : call(peer, kind, body, ...rest);
+    return { lose: () => withheld.reject(new PeerError('lost')) };
   }
 
   /** A tracking connection executes its transactions itself, under a lease. */
@@ -148,6 +159,45 @@ describe('fencing by default', () => {
     expect(await nodes.total('ordered_commits')).to.equal(1);
   });
 
+  it('admits only sloppy writes to a slot whose open transaction has lost its other group', async () => {
+    let other = 0;
+    const isFar = (owners: number[]) => owners.includes(outsider) && owners.includes(spare);
+    while (other < 1000 && !isFar(await ownersOf(`${other}`))) other += 1;
+    const client = ring.connect(outsider);
+    withholdCalls(
+      outsider,
+      (kind, body) =>
+        kind === peerKinds.consensus && decodeOrderedMessage(body).request.op === 'learn',
+    );
+    for (const command of leased('SET k v', `SET ${other} v`))
+      void client.send(...command.split(' '));
+    await ring.time.advance(50);
+    for (const node of [outsider, spare]) ring.crash(node, 'process');
+    await ring.time.advance(2000);
+    expect(await nodes.on(first, 'SETNX k mine')).to.match(/an earlier transaction on this slot/);
+    expect(await nodes.on(first, 'RPUSH {k}list a')).to.equal(1);
+    await ring.startAll();
+    await ring.untilAllConnected();
+    expect(await nodes.on(first, `MGET k ${other}`)).to.deep.equal(['v', 'v']);
+    expect(await nodes.on(first, 'LRANGE {k}list 0 -1')).to.deep.equal(['a']);
+  });
+
+  it('waits for a slow owner if the other one has forgotten its receipts', async () => {
+    const withheld = withholdCalls(outsider, (kind) => kind === peerKinds.forward);
+    const reply = ring.connect(outsider).send('INCR', 'k');
+    await ring.time.advance(10);
+    ring.crash(second, 'process');
+    await ring.startAll();
+    await ring.untilAllConnected();
+    const link = [ring.at(first).host, ring.at(third).host] as const;
+    ring.network.hold(...link);
+    withheld.lose();
+    await ring.time.advance(400);
+    ring.network.release(...link);
+    expect(await ring.time.run(reply)).to.equal(1);
+    expect((await ring.info(outsider)).get('forwards'), 'attempts').to.equal('2');
+  });
+
   describe('a plain SET', () => {
     it('is fenced only while an owner is unreachable', async () => {
       await nodes.on(first, 'GET k', 'SET k 1', 'SET k 2');
@@ -156,6 +206,14 @@ describe('fencing by default', () => {
       await ring.time.advance(2000);
       expect(await nodes.on(first, 'SET k 3')).to.equal('+OK');
       expect(await nodes.total('ordered_commits')).to.equal(1);
+    });
+
+    it('stays unfenced after a pause of any length', async () => {
+      for (let pauseMs = 0; pauseMs < 700; pauseMs += 20) {
+        await ring.time.advance(pauseMs);
+        expect(await nodes.on(outsider, 'SET k v')).to.equal('+OK');
+      }
+      expect(await nodes.total('ordered_commits')).to.equal(0);
     });
 
     it('has no effect if it arrives after its retry', async () => {

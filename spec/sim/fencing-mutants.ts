@@ -154,8 +154,8 @@ export const fencingMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/replicator/chosen-proposals.ts',
-        find: 'executor !== undefined || pops.length === 0',
-        replace: 'true',
+        find: 'executor === undefined ?',
+        replace: 'false ?',
       },
     ],
   },
@@ -200,6 +200,102 @@ export const fencingMutants: readonly Mutant[] = [
         file: 'lib/replication/ordered/slot-holdings.ts',
         find: 'this.#hasChosen[slot] === 1',
         replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'blocked-slot-grants-lock',
+    why: 'any write commits directly on a slot that has an open transaction',
+    spec: 'spec/sim/fenced-default.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/claim/claimer.ts',
+        find: 'isSloppy && needsNoFence(this.#deps, request)',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'blocked-slot-refuses-all',
+    why: 'a slot that has an open transaction refuses sloppy writes',
+    spec: 'spec/sim/fenced-default.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/claim/claimer.ts',
+        find: 'isSloppy && needsNoFence(this.#deps, request)',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'slow-voter-not-awaited',
+    why: 'a retry gives up although an owner that is up has its receipts',
+    spec: 'spec/sim/fenced-default.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/claim/claimer.ts',
+        find: '!election.votes.has(owner) && !ring.isDown(owner)',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'set-fenced-after-pause',
+    why: 'a plain SET on an idle link looks abandoned',
+    spec: 'spec/sim/fenced-default.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/route/forwarder.ts',
+        find: 'if (this.hasPlainSet)',
+        replace: 'if (false)',
+      },
+    ],
+  },
+  {
+    name: 'restarted-majority-suffices',
+    why: 'after a power failure, an election misses the only copy of a transaction',
+    spec: 'spec/sim/ring.slow.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/ordered/proposer.ts',
+        find: 'this.#haveAllRestarted(first)',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'idle-slots-not-won',
+    why: 'each slot needs an election of its own',
+    spec: 'spec/sim/idle-slots.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/claim/idle-slots.ts',
+        find: 'this.#demand += 1;',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'idle-slots-taken',
+    why: 'an election takes idle slots from their coordinator',
+    spec: 'spec/sim/idle-slots.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/claim/idle-slots.ts',
+        find: 'this.#coordinates(slot)',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'transfer-fails-over',
+    why: 'a transfer continues on a node that lacks its state',
+    spec: 'spec/commands/dump/piecewise.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/requests/transaction-request.ts',
+        find: 'this.options.executor',
+        replace: 'undefined',
       },
     ],
   },

@@ -173,7 +173,7 @@ export const orderedMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/ordered/slot-holdings.ts',
-        find: 'isQuorum(voters(slot), isEqual) && !voters(slot)[0]?.some(differs)',
+        find: 'own?.hasHashes === true && agreeWith(own, at, votes, voters(slot))',
         replace: 'true',
       },
     ],

@@ -74,6 +74,8 @@ interface Peer {
 }
 
 export class PeerHealth {
+  /** True if any peer was silent at the last tick. */
+  hasSilentPeer = false;
   readonly #transport: Transport;
   readonly #system: System;
   readonly #options: PeerHealthOptions;
@@ -277,12 +279,15 @@ export class PeerHealth {
     const routine =
       this.#ticks % (pingPeriodMs / healthTickMs) === 0 ? this.#nextInRound() : undefined;
     const stateVersion = this.#options.stateVersion();
+    let hasSilentPeer = false;
     for (const peer of this.#byId.values()) {
       const needsProbe = this.#observe(peer, nowMs);
+      hasSilentPeer ||= peer.core.isSilent;
       if (hasPaused || peer.core.isSilent || peer.core.status !== 'up') peer.troubledAtMs = nowMs;
       const isDue = peer === routine || peer.stateVersion < stateVersion || needsProbe;
       if (isDue && nowMs - peer.pingedAtMs > pingPeriodMs - healthTickMs / 2) this.#ping(peer);
     }
+    this.hasSilentPeer = hasSilentPeer;
   }
 
   /** Applies the peer's traffic since the last tick, and returns true if it has been quiet for too long. */

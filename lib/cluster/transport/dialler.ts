@@ -198,8 +198,8 @@ export class Dialler implements LinkOwner {
   }
 
   /** Holds back further calls until the peer has sent a new clock token, unless the last is recent. */
-  refreshToken(nowMs: number): void {
-    if (nowMs - this.#receivedAtMs <= maxTokenAgeMs || this.#held !== undefined) return;
+  refreshToken(nowMs: number, maxAgeMs: number = maxTokenAgeMs): void {
+    if (nowMs - this.#receivedAtMs <= maxAgeMs || this.#held !== undefined) return;
     const { link } = this;
     if (link === undefined) return;
     this.#held = new UnsentCalls(this.#deps.context.system.clock);

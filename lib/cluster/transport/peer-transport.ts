@@ -281,8 +281,8 @@ export class PeerTransport implements Transport {
     (known?.dialler ?? known?.redialling)?.expire(Number.POSITIVE_INFINITY);
   }
 
-  refreshToken(peer: PeerId): void {
-    this.#peers.get(peer)?.dialler?.refreshToken(this.#system.clock.monotonicMs());
+  refreshToken(peer: PeerId, maxAgeMs?: number): void {
+    this.#peers.get(peer)?.dialler?.refreshToken(this.#system.clock.monotonicMs(), maxAgeMs);
   }
 
   isConnected(peer: PeerId): boolean {

@@ -227,7 +227,7 @@ export interface Transport {
   /** The result is valid only during the current tick. */
   traffic(peer: PeerId): PeerTraffic;
   /** Makes the age of the next requests to the peer precise, which may delay them by a round trip. */
-  refreshToken(peer: PeerId): void;
+  refreshToken(peer: PeerId, maxAgeMs?: number): void;
 
   /**
    * These listeners run synchronously when an outbound link becomes ready or is lost. A lost link

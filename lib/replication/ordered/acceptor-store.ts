@@ -124,24 +124,28 @@ export class AcceptorStore implements AcceptorLog {
   }
 
   add(proposals: readonly Proposal[], changedSlots: readonly number[]): Deferred<void> {
-    const changes = proposals.map((proposal) => {
+    const changes: StoreChange[] = [];
+    for (let at = 0; at < proposals.length; at += 1) {
+      const proposal = proposals[at] as Proposal;
       const key =
         this.#keys.get(proposal.id) ??
         this.#obsoleteKeys.pop() ??
         this.#freeKeys.pop() ??
         keyOf(this.#nextRow++);
       this.#keys.set(proposal.id, key);
-      return this.#encode(key, writeProposal(newRow(proposalBytes(proposal)), proposal));
-    });
+      changes.push(this.#encode(key, writeProposal(newRow(proposalBytes(proposal)), proposal)));
+    }
     this.deleteObsolete();
+    if (changedSlots.length + this.#unsaved.size === 0) return this.#store.write(changes);
+    return this.#writeWithRanks(changes, changedSlots);
+  }
+
+  #writeWithRanks(changes: StoreChange[], changedSlots: readonly number[]): Deferred<void> {
     for (const slot of changedSlots) this.#unsaved.add(1 + Math.floor(slot / slotsPerRow));
-    if (this.#unsaved.size === 0) return this.#store.write(changes);
     const numbers = [...this.#unsaved];
     this.#unsaved.clear();
-    const written = this.#store.write([
-      ...changes,
-      ...numbers.map((number) => this.#encodeRanks(number)),
-    ]);
+    for (const number of numbers) changes.push(this.#encodeRanks(number));
+    const written = this.#store.write(changes);
     written.listen(noop, () => {
       for (const number of numbers) this.#unsaved.add(number);
     });

@@ -1,7 +1,7 @@
 /** Answers the requests of ordered commit, from other nodes and from this node's own proposer. */
 
 import type { MaybePromise } from '../../base/maybe-promise.ts';
-import { andThen, awaitAll, Deferred, noop } from '../../base/maybe-promise.ts';
+import { andThen, awaitAll, Deferred, noop, toDeferred } from '../../base/maybe-promise.ts';
 import type { Clock } from '../../base/runtime/interfaces.ts';
 import { TransientMap } from '../../base/transient-map.ts';
 import type { SlotHashes } from '../quorum/deps.ts';
@@ -14,6 +14,7 @@ import type {
   ReportedProposal,
   Vote,
 } from './ordered-messages.ts';
+import { ok } from './ordered-messages.ts';
 import type { PayloadSection } from './payload.ts';
 import { decodePayload, proposalReceiptId } from './payload.ts';
 import { ReceiptLog } from './receipt-log.ts';
@@ -50,10 +51,9 @@ export interface HeldProposal extends ReportedProposal {
   readonly sender: number | undefined;
   readonly shown: Deferred<void> | undefined;
   isChosen: boolean;
-  applied: Deferred<unknown> | undefined;
+  applied: Deferred<OrderedResponse> | undefined;
 }
 
-const ok: OrderedResponse = { status: 'ok' };
 const toOk = (): OrderedResponse => ok;
 
 /** A message's age omits the time between its encoding and the end of that tick. */
@@ -82,7 +82,7 @@ export class Acceptor {
     from: number,
     ageMs: number,
   ): MaybePromise<OrderedResponse> {
-    for (const id of settled) this.settle(id);
+    for (let at = 0; at < settled.length; at += 1) this.settle(settled[at] as number);
     if (request.op === 'settle') return ok;
     const { layout } = request.op === 'learn' ? request : claimOf(request);
     if (layout !== this.#deps.layout()) return { status: 'other-layout' };
@@ -105,7 +105,8 @@ export class Acceptor {
   /** Votes report a settled proposal until this node has its records and receipts. */
   settle(id: number): void {
     const held = this.held.get(id);
-    if (held !== undefined) this.#applyHeld(held).listen(() => this.drop(held), noop);
+    if (held?.applied?.pending === false) this.drop(held);
+    else if (held !== undefined) this.#applyHeld(held).listen(() => this.drop(held), noop);
   }
 
   drop({ proposal, shown }: HeldProposal): void {
@@ -162,7 +163,7 @@ export class Acceptor {
     const applied = this.#applyHeld(held);
     return andThen(logged, () => {
       held.isChosen = true;
-      return applied.then(toOk);
+      return applied;
     });
   }
 
@@ -177,11 +178,9 @@ export class Acceptor {
   #learn(id: number, proposal: Proposal | undefined): MaybePromise<OrderedResponse> {
     const held = this.held.get(id);
     if (held === undefined)
-      return proposal
-        ? this.#apply(proposal, undefined).then(toOk)
-        : { status: 'unknown-proposal' };
+      return proposal ? this.#apply(proposal, undefined) : { status: 'unknown-proposal' };
     held.isChosen = true;
-    return this.#applyHeld(held).then(toOk);
+    return this.#applyHeld(held);
   }
 
   #hold(proposal: Proposal, sender: number | undefined): void {
@@ -197,7 +196,7 @@ export class Acceptor {
       if (isSuperseded(held.proposal, this.core.accepted)) this.drop(held);
   }
 
-  #applyHeld(held: HeldProposal): Deferred<unknown> {
+  #applyHeld(held: HeldProposal): Deferred<OrderedResponse> {
     if (held.applied !== undefined) return held.applied;
     const applied = this.#apply(held.proposal, held.sender);
     held.applied = applied;
@@ -210,19 +209,22 @@ export class Acceptor {
     return applied;
   }
 
-  /** Records can be merged twice, but a pop must not be tracked again after its delivery. */
-  #apply({ id, payload }: Proposal, sender: number | undefined): Deferred<unknown> {
-    return awaitAll(decodePayload(payload), (section) => {
-      const executor = section.id === id ? sender : undefined;
-      if (
-        executor === undefined &&
-        this.#receipts.find([proposalReceiptId(section.id)], 0).length > 0
-      )
-        return;
-      return andThen(this.#deps.apply(section, executor), () =>
-        this.#receipts.add(section.receipts, this.#deps.clock.monotonicMs()),
-      );
-    }) as Deferred<unknown>;
+  #apply({ id, payload }: Proposal, sender: number | undefined): Deferred<OrderedResponse> {
+    const sections = decodePayload(payload);
+    const first = sections[0];
+    if (sender !== undefined && first?.id === id) return this.#applySection(first, sender);
+    // Records can be merged twice, but a pop must not be tracked again after its delivery.
+    return awaitAll(sections, (section) => {
+      const receipt = this.#receipts.find([proposalReceiptId(section.id)], 0);
+      return receipt.length === 0 && this.#applySection(section, undefined);
+    }).then(toOk);
+  }
+
+  #applySection(section: PayloadSection, executor: number | undefined): Deferred<OrderedResponse> {
+    return toDeferred(() => this.#deps.apply(section, executor)).then(() => {
+      this.#receipts.add(section.receipts, this.#deps.clock.monotonicMs());
+      return ok;
+    });
   }
 
   #preempted({ slots }: Claim): OrderedResponse {

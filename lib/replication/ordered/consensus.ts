@@ -3,21 +3,27 @@
 import { pooledCopy } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
-import { andThen, Deferred, isPromise, noop, runWithCallbacks } from '../../base/maybe-promise.ts';
+import {
+  andThen,
+  type Deferred,
+  isPromise,
+  noop,
+  runWithCallbacks,
+  toDeferred,
+} from '../../base/maybe-promise.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import type { Timer } from '../../base/runtime/interfaces.ts';
 import { sleepFor } from '../../base/runtime/interfaces.ts';
 import { TransientMap } from '../../base/transient-map.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import { peerKinds } from '../../cluster/transport/peer-messages.ts';
-import { PeerError } from '../../cluster/transport/transport.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import { hasSpaceFor } from '../../storage/replica/growth.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import { timeoutForSize, transferMs } from '../messaging/deadlines.ts';
 import { callMember } from '../messaging/outbox.ts';
 import type { DamageTracker } from '../quorum/damage-tracker.ts';
-import type { PeerCallDeps, SlotHashes, TermsView } from '../quorum/deps.ts';
+import type { LeadershipView, PeerCallDeps, SlotHashes, TermsView } from '../quorum/deps.ts';
 import type { PendingCommits } from '../quorum/pending-commits.ts';
 import type { UnfencedWrites } from '../quorum/unfenced-writes.ts';
 import type { UnreplicatedTransactions } from '../quorum/unreplicated-transactions.ts';
@@ -48,6 +54,7 @@ const settleDelayMs = 20;
 const sweepPeriodMs = 100;
 /** A proposal that is held for this long has probably lost its proposer. */
 const abandonedMs = 1000;
+const noIds: readonly number[] = [];
 
 export interface ConsensusDeps extends PeerCallDeps {
   readonly acceptorStore: AcceptorStore;
@@ -55,6 +62,7 @@ export interface ConsensusDeps extends PeerCallDeps {
   readonly catchUp: (member: number) => MaybePromise<void>;
   readonly damage: DamageTracker;
   readonly failover: Pick<Failover, 'isResponsive' | 'onSilent'>;
+  readonly leadership: Pick<LeadershipView, 'changes'>;
   readonly pendingCommits: Pick<PendingCommits, 'failures'>;
   readonly replica: Pick<Replica, 'actors'>;
   readonly terms: TermsView;
@@ -75,7 +83,7 @@ export class Consensus {
   readonly ownWrites: TransientMap<number, () => MaybePromise<unknown>> = new TransientMap();
   readonly #deps: ConsensusDeps;
   /** The ids that have yet to be sent to each member. */
-  readonly #settled = new Map<number, number[]>();
+  readonly #settled: (number[] | undefined)[] = [];
   /** The members whose ids were waiting already when the timer last fired. */
   readonly #overdue: boolean[] = [];
   /** When each member last answered. */
@@ -123,7 +131,8 @@ export class Consensus {
       canRecoverSeparately: () => ring.allSupport('version-0.4'),
       hasQuorum: (slots) => this.hasQuorum(slots),
       nearest: (members, asked) => ring.nearest(members, asked),
-      call: (member, request) => this.#call(member, request),
+      call: (member, request) =>
+        member === ring.self ? this.#callSelf(request) : this.#call(member, request),
       settle: (member, id) => this.#settle(member, id),
     });
     this.holdings = new SlotHoldings({
@@ -132,6 +141,7 @@ export class Consensus {
       votersOf: this.voters.of,
       generation: () =>
         ring.changes +
+        deps.leadership.changes +
         terms.changes +
         damage.count +
         pendingCommits.failures +
@@ -169,9 +179,7 @@ export class Consensus {
 
   /** True if enough owners of each slot are up for an ordered commit. */
   hasQuorum(slots: readonly number[], w = 0): boolean {
-    for (const slot of slots)
-      if (!isQuorum(this.voters.of(slot), this.#acceptsWrites, w)) return false;
-    return true;
+    return slots.length === 0 || isQuorum(this.proposer.votersOf(slots), this.#acceptsWrites, w);
   }
 
   hasMajority(slot: number): boolean {
@@ -201,7 +209,8 @@ export class Consensus {
   readonly flushSettled = (): void => {
     this.#settleTimer?.cancel();
     this.#settleTimer = undefined;
-    for (const member of [...this.#settled.keys()]) this.#call(member, { op: 'settle' });
+    for (const [member, ids] of this.#settled.entries())
+      if (ids !== undefined) this.#call(member, { op: 'settle' });
   };
 
   #settle(member: number, id: number): void {
@@ -210,20 +219,22 @@ export class Consensus {
       this.acceptor.settle(id);
       return;
     }
-    const ids = this.#settled.get(member);
-    if (ids === undefined) this.#settled.set(member, [id]);
+    const ids = this.#settled[member];
+    if (ids === undefined) this.#settled[member] = [id];
     else ids.push(id);
     this.#settleTimer ??= system.timers.after(settleDelayMs, this.#flushOverdue);
   }
 
   readonly #flushOverdue = (): void => {
-    for (const member of [...this.#settled.keys()]) {
+    for (let member = 0; member < this.#settled.length; member += 1) {
+      if (this.#settled[member] === undefined) continue;
       if (this.#overdue[member]) this.#call(member, { op: 'settle' });
       else this.#overdue[member] = true;
     }
     const { timers } = this.#deps.system;
-    this.#settleTimer =
-      this.#settled.size === 0 ? undefined : timers.after(settleDelayMs, this.#flushOverdue);
+    this.#settleTimer = this.#overdue.includes(true)
+      ? timers.after(settleDelayMs, this.#flushOverdue)
+      : undefined;
   };
 
   /** Also reports the direct commits that the sender may lack (rule: complete coordinator). */
@@ -244,33 +255,32 @@ export class Consensus {
     );
   }
 
+  #callSelf(request: OrderedRequest): Deferred<CallResult> {
+    return toDeferred<CallResult>(() =>
+      this.#handle({ settled: noIds, request }, this.#deps.ring.self, 0),
+    );
+  }
+
   #call(member: number, request: OrderedRequest): Deferred<CallResult> {
     const deps = this.#deps;
-    const message = { settled: this.#settled.get(member) ?? [], request };
-    if (member === deps.ring.self) {
-      const response = new Deferred<CallResult>();
-      response.resolveWith(() => this.#handle(message, member, 0));
-      return response.then(undefined, toCallResult);
-    }
-    this.#settled.delete(member);
+    const body = encodeOrderedMessage({ settled: this.#settled[member] ?? noIds, request });
+    this.#settled[member] = undefined;
     this.#overdue[member] = false;
-    const body = encodeOrderedMessage(message);
     const sentAtMs = deps.system.clock.monotonicMs();
-    const decode = (bytes: Buffer): CallResult => {
-      const response = decodeOrderedResponse(pooledCopy(bytes));
-      const nowMs = deps.system.clock.monotonicMs();
-      this.#heardAtMs[member] = nowMs;
-      deps.background.observe(nowMs - sentAtMs);
-      if (response.status === 'ok' && response.unfencedSlots !== undefined)
-        this.holdings.markIncomplete(response.unfencedSlots);
-      if (response.status === 'other-layout')
-        runWithCallbacks(() => deps.catchUp(member), noop, noop);
-      return response;
-    };
     const timeoutMs = timeoutForSize(deps, 10 * body.length);
-    return callMember(deps, member, { kind: peerKinds.consensus, body }, timeoutMs)
-      .then(decode)
-      .then(undefined, toCallResult);
+    return callMember(deps, member, { kind: peerKinds.consensus, body }, timeoutMs).then(
+      (bytes) => {
+        const response = decodeOrderedResponse(bytes.length > 1 ? pooledCopy(bytes) : bytes);
+        const nowMs = deps.system.clock.monotonicMs();
+        this.#heardAtMs[member] = nowMs;
+        deps.background.observe(nowMs - sentAtMs);
+        if (response.status === 'ok' && response.unfencedSlots !== undefined)
+          this.holdings.markIncomplete(response.unfencedSlots);
+        if (response.status === 'other-layout')
+          runWithCallbacks(() => deps.catchUp(member), noop, noop);
+        return response;
+      },
+    );
   }
 
   #oldestOpenLayout(): number {
@@ -321,10 +331,4 @@ export class Consensus {
         this.#isSweeping = false;
       });
   }
-}
-
-function toCallResult(error: unknown): CallResult {
-  const isSilent =
-    error instanceof PeerError && (error.code !== 'refused' || error.remoteError?.code === 'busy');
-  return { status: isSilent ? 'silent' : 'refused' };
 }

@@ -9,9 +9,10 @@ export type OwnerSets = readonly (readonly number[])[];
 
 /** True if, in each set, a majority and at least `w` members satisfy `counts`. */
 export function isQuorum(sets: OwnerSets, counts: (member: number) => boolean, w = 0): boolean {
-  for (const owners of sets) {
+  for (let set = 0; set < sets.length; set += 1) {
+    const owners = sets[set] as readonly number[];
     let count = 0;
-    for (const owner of owners) if (counts(owner)) count += 1;
+    for (let at = 0; at < owners.length; at += 1) if (counts(owners[at] as number)) count += 1;
     if (count < Math.max(majorityOf(owners.length), Math.min(w, owners.length))) return false;
   }
   return true;
@@ -41,7 +42,8 @@ export function countVotes(
   const firstOfOwners = new Map<number, Rank>();
   let isMixed = false;
   for (const [member, vote] of votes) {
-    for (const [at, slot] of slots.entries()) {
+    for (let at = 0; at < slots.length; at += 1) {
+      const slot = slots[at] as number;
       const accepted = vote.slots[at];
       if (accepted === undefined) continue;
       if (!outranks(highest.get(slot) ?? accepted, accepted)) highest.set(slot, accepted);

@@ -28,7 +28,10 @@ interface Witness {
 }
 
 export interface FailoverDeps extends PeerCallDeps {
-  readonly health: Pick<PeerHealth, 'isSilent' | 'isSteady' | 'maySeemSilent' | 'onSilent'>;
+  readonly health: Pick<
+    PeerHealth,
+    'hasSilentPeer' | 'isSilent' | 'isSteady' | 'maySeemSilent' | 'onSilent'
+  >;
 }
 
 export class Failover implements Coordinators {
@@ -68,10 +71,10 @@ export class Failover implements Coordinators {
   /** A request that is sent while most owners are silent would probably end with an unknown outcome. */
   isInDoubt(slot: number): boolean {
     const { health, ring } = this.#deps;
+    if (!health.hasSilentPeer) return false;
     const owners = ring.ownersOf(slot);
     let silent = 0;
     for (const owner of owners) if (health.isSilent(owner) && !ring.isDown(owner)) silent += 1;
-    if (silent === 0) return false;
     const spare = ring.countUp(owners) - majorityOf(owners.length);
     return spare >= 0 && silent > spare;
   }

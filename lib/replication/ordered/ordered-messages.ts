@@ -23,6 +23,7 @@
 
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
+import { sameBytes } from '../../base/bytes.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import type { RequestId } from '../operations/request-identity.ts';
@@ -98,6 +99,9 @@ const ops = ['settle', 'prepare', 'confirm', 'accept', 'learn', 'recover'] as co
 const statuses = ['ok', 'vote', 'preempted', 'other-layout', 'unknown-proposal'] as const;
 const maxDurationMs = 2 ** 31 - 1;
 
+export const ok: OrderedResponse = { status: 'ok' };
+const encodedOk = Buffer.of(statuses.indexOf('ok'));
+
 export function proposalBytes({ slots, hiddenSlots, payload }: Proposal): number {
   return 32 + 8 * slots.length + 2 * hiddenSlots.length + payload.length;
 }
@@ -105,7 +109,8 @@ export function proposalBytes({ slots, hiddenSlots, payload }: Proposal): number
 export function encodeOrderedMessage({ settled, request }: OrderedMessage): Buffer {
   const proposal = 'proposal' in request ? request.proposal : undefined;
   const writer = new ByteWriter(64 + 6 * settled.length + (proposal ? proposalBytes(proposal) : 0));
-  writeList(writer.byte(version), settled, (id) => writer.u48(id));
+  writer.byte(version).varint(settled.length);
+  for (let at = 0; at < settled.length; at += 1) writer.u48(settled[at] as number);
   writer.byte(ops.indexOf(request.op));
   if ('claim' in request) writeClaim(writer, request.claim);
   if (request.op === 'prepare') {
@@ -125,7 +130,7 @@ export function decodeOrderedMessage(body: Buffer): OrderedMessage {
   const reader = new ByteReader('an ordered commit message', body);
   const found = reader.byte();
   if (found !== version) throw reader.error(`has the unknown version ${found}`);
-  return { settled: readList(reader, () => reader.u48()), request: readRequest(reader) };
+  return { settled: readList(reader, readU48), request: readRequest(reader) };
 }
 
 function readRequest(reader: ByteReader): OrderedRequest {
@@ -161,9 +166,8 @@ function readRequest(reader: ByteReader): OrderedRequest {
 }
 
 export function encodeOrderedResponse(response: OrderedResponse): Buffer {
-  const writer = new ByteWriter(response.status === 'ok' ? 1 : 256).byte(
-    statuses.indexOf(response.status),
-  );
+  if (response === ok) return encodedOk;
+  const writer = new ByteWriter(256).byte(statuses.indexOf(response.status));
   if (response.status === 'ok' && response.unfencedSlots !== undefined)
     writeSlots(writer, response.unfencedSlots);
   else if (response.status === 'preempted')
@@ -185,11 +189,12 @@ export function encodeOrderedResponse(response: OrderedResponse): Buffer {
 }
 
 export function decodeOrderedResponse(body: Buffer): OrderedResponse {
+  if (sameBytes(body, encodedOk)) return ok;
   const reader = new ByteReader('an ordered commit response', body);
   const status = statuses[reader.byte()];
   if (status === undefined) throw reader.error('has an unknown status');
   if (status === 'preempted')
-    return { status, floor: reader.u48(), promised: readList(reader, () => reader.u48()) };
+    return { status, floor: reader.u48(), promised: readList(reader, readU48) };
   if (status === 'ok' && !reader.isAtEnd)
     return { status, unfencedSlots: readList(reader, readSlot) };
   if (status !== 'vote') return { status };
@@ -251,7 +256,11 @@ function readClaim(reader: ByteReader): Claim {
 
 function writeSlots(writer: ByteWriter, slots: readonly number[]): void {
   writer.varint(slots.length);
-  for (const slot of slots) writer.varint(slot);
+  for (let at = 0; at < slots.length; at += 1) writer.varint(slots[at] as number);
+}
+
+function readU48(reader: ByteReader): number {
+  return reader.u48();
 }
 
 function readSlot(reader: ByteReader): number {

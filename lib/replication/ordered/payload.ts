@@ -9,6 +9,7 @@
 
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
+import { emptyBytes } from '../../base/bytes.ts';
 import type { RequestId } from '../operations/request-identity.ts';
 
 export interface PayloadSection {
@@ -29,9 +30,18 @@ export function encodePayload({ id, receipts, pops, transactions }: PayloadSecti
 
 export function decodePayload(payload: Buffer): readonly PayloadSection[] {
   const reader = new ByteReader('a proposal', payload);
-  const part = (): Buffer => reader.bytes(reader.varint());
   const sections: PayloadSection[] = [];
   while (!reader.isAtEnd)
-    sections.push({ id: reader.u48(), receipts: part(), pops: part(), transactions: part() });
+    sections.push({
+      id: reader.u48(),
+      receipts: readPart(reader),
+      pops: readPart(reader),
+      transactions: readPart(reader),
+    });
   return sections;
+}
+
+function readPart(reader: ByteReader): Buffer {
+  const length = reader.varint();
+  return length === 0 ? emptyBytes : reader.bytes(length);
 }

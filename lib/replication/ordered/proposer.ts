@@ -3,22 +3,20 @@
  * keeps its ballot until another node takes the slot (docs/internals/ordered-commit.md).
  */
 
-import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { Deferred, noop } from '../../base/maybe-promise.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import { waitAtMost } from '../../base/runtime/interfaces.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import type { Acceptor } from './acceptor.ts';
-import { claimOf } from './acceptor.ts';
 import type { Claim, Proposal } from './acceptor-core.ts';
 import type { OwnerSets } from './election-core.ts';
 import { countVotes, isQuorum, mergeProposals, renewProposals } from './election-core.ts';
 import type { OrderedRequest, Prepare, ReportedProposal, Vote } from './ordered-messages.ts';
+import { ProposalSender, type SenderDeps } from './proposal-sender.ts';
 import type { CallResult, RoundOptions } from './round.ts';
-import { Round, RoundFailure } from './round.ts';
+import { Round, RoundFailure, toCallResult } from './round.ts';
 
-export interface ProposerDeps {
-  readonly self: number;
+export interface ProposerDeps extends SenderDeps {
   readonly system: Pick<System, 'clock' | 'random' | 'timers'>;
   readonly acceptor: Pick<Acceptor, 'core'>;
   layout(): number;
@@ -30,14 +28,12 @@ export interface ProposerDeps {
   hasQuorum(slots: readonly number[]): boolean;
   /** Returns the member to ask next, or undefined if the others are down. */
   nearest(members: readonly number[], asked: readonly number[]): number | undefined;
-  /** Calls a member, which may be this node. Never rejects. */
-  call(member: number, request: OrderedRequest): Deferred<CallResult>;
-  /** Tells a member that a majority has applied the proposal. It may be delayed or lost. */
-  settle(member: number, id: number): void;
 }
 
 export type ElectionRequest = Pick<Prepare, 'retriedSlots' | 'lookUps' | 'lookBackMs'> &
   Pick<Claim, 'slots'>;
+
+type ClaimRequest = Extract<OrderedRequest, { readonly claim: Claim }>;
 
 export interface Election {
   readonly claim: Claim;
@@ -82,9 +78,10 @@ export class Proposer {
 
   votersOf(slots: readonly number[]): OwnerSets {
     const first = this.#deps.votersOf(slots[0] ?? 0);
-    if (slots.length === 1 || slots.every((slot) => this.#deps.votersOf(slot) === first))
-      return first;
-    return [...new Set(slots.flatMap((slot) => this.#deps.votersOf(slot)))];
+    for (let at = 1; at < slots.length; at += 1)
+      if (this.#deps.votersOf(slots[at] as number) !== first)
+        return [...new Set(slots.flatMap(this.#deps.votersOf))];
+    return first;
   }
 
   /**
@@ -145,46 +142,7 @@ export class Proposer {
    * chosen. `onMissed` is called for owners that lack a chosen proposal.
    */
   propose(proposal: Proposal, w: number, onMissed: (member: number) => void): Deferred<boolean> {
-    const { self } = this.#deps;
-    const sets = this.votersOf(proposal.slots);
-    const [owners = []] = sets;
-    const isDecisive = sets.length === 1 && owners.length <= 3 && owners.includes(self);
-    const request = { op: 'accept', proposal, isDecisive } as const;
-    const accepted = new Round(this.#deps.system.timers, { sets });
-    const calls = new Map<number, Deferred<CallResult>>();
-    const send = (member: number): void => {
-      const call = this.#call(
-        member,
-        member === self ? { op: 'accept', proposal, isDecisive: false } : request,
-      );
-      calls.set(member, call);
-      call.listen((result) => accepted.add(member, result), noop);
-    };
-    if (isDecisive) {
-      // Any other owner completes the majority, provided that this node has logged the proposal.
-      send(self);
-      calls.get(self)?.listen(({ status }) => {
-        if (status !== 'ok') accepted.quorum.reject(new RoundFailure(status === 'refused'));
-        else for (const member of owners) if (member !== self) send(member);
-      }, noop);
-    } else for (const member of accepted.members) send(member);
-    const learnAfter = (member: number, { status }: CallResult): MaybePromise<CallResult> => {
-      if (status === 'silent' || status === 'refused') return { status };
-      if (status === 'ok' && isDecisive && member !== self) return { status };
-      const body = status === 'ok' && member !== self ? undefined : proposal;
-      return this.#call(member, {
-        op: 'learn',
-        layout: proposal.layout,
-        id: proposal.id,
-        proposal: body,
-      });
-    };
-    const learn = (member: number): Deferred<CallResult> =>
-      (calls.get(member) as Deferred<CallResult>).then((result) => learnAfter(member, result));
-    const required = accepted.members.includes(self) ? self : undefined;
-    return accepted.quorum.then(() =>
-      this.#applyOnQuorum(proposal, { sets, w, required }, learn, onMissed),
-    );
+    return this.#senderOf(proposal, onMissed).propose(w);
   }
 
   /** Finishes proposals whose proposer may have failed (rule: proposal recovery). */
@@ -225,45 +183,13 @@ export class Proposer {
     await Promise.all(proposals.map((proposal) => this.#spread(proposal)));
   }
 
-  /**
-   * Applies a chosen proposal on a majority. No ballot is needed, because its outcome is decided.
-   */
   #spread(proposal: Proposal): Deferred<boolean> {
-    const request = {
-      op: 'learn',
-      layout: this.#deps.layout(),
-      id: proposal.id,
-      proposal,
-    } as const;
-    const sets = this.votersOf(proposal.slots);
-    return this.#applyOnQuorum(proposal, { sets }, (member) => this.#call(member, request), noop);
+    return this.#senderOf(proposal, noop).spread(this.#deps.layout());
   }
 
-  #applyOnQuorum(
-    { id }: Proposal,
-    { sets, w, required }: RoundOptions,
-    learn: (member: number) => Deferred<CallResult>,
-    onMissed: (member: number) => void,
-  ): Deferred<boolean> {
-    const { timers } = this.#deps.system;
-    const applied = new Round(timers, { sets, required });
-    const copied = w ? new Round(timers, { sets, w }) : undefined;
-    for (const member of applied.members) {
-      learn(member).listen((result) => {
-        if (result.status !== 'ok' && result.status !== 'unknown-proposal') onMissed(member);
-        applied.add(member, result);
-        copied?.add(member, result);
-      }, noop);
-    }
-    return applied.quorum.then(() => {
-      for (const member of applied.members) this.#deps.settle(member, id);
-      return (
-        copied?.quorum.then(
-          () => true,
-          () => false,
-        ) ?? true
-      );
-    });
+  #senderOf(proposal: Proposal, onMissed: (member: number) => void): ProposalSender {
+    const listener = { onMissed, onDeclined: this.#observeBallots };
+    return new ProposalSender(this.#deps, proposal, this.votersOf(proposal.slots), listener);
   }
 
   #requireQuorum(slots: readonly number[]): void {
@@ -271,8 +197,12 @@ export class Proposer {
   }
 
   #newClaim(slots: readonly number[]): Claim {
-    const ballots = slots.map((slot) => this.highestBallot(slot) + 1);
-    for (const [at, slot] of slots.entries()) this.#knownBallots[slot] = ballots[at] ?? 0;
+    const ballots: number[] = [];
+    for (const slot of slots) {
+      const ballot = this.highestBallot(slot) + 1;
+      this.#knownBallots[slot] = ballot;
+      ballots.push(ballot);
+    }
     return { layout: this.#deps.layout(), slots, ballots };
   }
 
@@ -312,25 +242,28 @@ export class Proposer {
     return votes.every(({ memoryMs }) => memoryMs < recentStartMs);
   }
 
-  #broadcast(request: OrderedRequest, options: RoundOptions): Round {
+  #broadcast(request: ClaimRequest, options: RoundOptions): Round {
     const round = new Round(this.#deps.system.timers, options);
     for (const member of round.members)
       this.#call(member, request).listen((result) => round.add(member, result), noop);
     return round;
   }
 
-  #call(member: number, request: OrderedRequest): Deferred<CallResult> {
+  #call(member: number, request: ClaimRequest): Deferred<CallResult> {
     return this.#deps.call(member, request).then((result) => {
-      if (result.status !== 'preempted' || request.op === 'learn' || request.op === 'settle')
-        return result;
-      this.#floor = Math.max(this.#floor, result.floor);
-      for (const [at, slot] of claimOf(request).slots.entries()) {
-        const promised = result.promised[at] ?? 0;
-        if (promised > this.highestBallot(slot)) this.#knownBallots[slot] = promised;
-      }
+      this.#observeBallots(request.claim, result);
       return result;
-    });
+    }, toCallResult);
   }
+
+  readonly #observeBallots = ({ slots }: Claim, result: CallResult): void => {
+    if (result.status !== 'preempted') return;
+    this.#floor = Math.max(this.#floor, result.floor);
+    for (const [at, slot] of slots.entries()) {
+      const promised = result.promised[at] ?? 0;
+      if (promised > this.highestBallot(slot)) this.#knownBallots[slot] = promised;
+    }
+  };
 }
 
 function votesIn({ results }: Round): ReadonlyMap<number, Vote> {

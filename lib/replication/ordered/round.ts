@@ -2,6 +2,7 @@
 
 import { Deferred } from '../../base/maybe-promise.ts';
 import type { Timers } from '../../base/runtime/interfaces.ts';
+import { PeerError } from '../../cluster/transport/transport.ts';
 import type { OwnerSets } from './election-core.ts';
 import { isQuorum } from './election-core.ts';
 import type { OrderedResponse } from './ordered-messages.ts';
@@ -24,11 +25,26 @@ export class RoundFailure extends Error {
 export type CallResult = OrderedResponse | { readonly status: 'silent' | 'refused' };
 
 /** How long to wait for a quorum after one acceptor has reported a higher ballot. */
-const contestedMs = 30;
+export const contestedMs = 30;
+
+export function toCallResult(error: unknown): CallResult {
+  const isSilent =
+    error instanceof PeerError && (error.code !== 'refused' || error.remoteError?.code === 'busy');
+  return { status: isSilent ? 'silent' : 'refused' };
+}
+
+export function roundFailure(results: readonly CallResult[]): RoundFailure {
+  const statuses = results.map(({ status }) => status);
+  const isContested = statuses.includes('preempted') || statuses.includes('other-layout');
+  return new RoundFailure(statuses.includes('refused') && !isContested);
+}
+
+export function membersOf(sets: OwnerSets): readonly number[] {
+  return sets.length === 1 ? (sets[0] ?? []) : [...new Set(sets.flat())];
+}
 
 export interface RoundOptions {
   readonly sets: OwnerSets;
-  readonly w?: number;
   /** A member that must be in the quorum. */
   readonly required?: number | undefined;
 }
@@ -44,10 +60,9 @@ export class Round {
   readonly #timers: Timers;
 
   constructor(timers: Timers, options: RoundOptions) {
-    const { sets } = options;
     this.#timers = timers;
     this.#options = options;
-    this.members = sets.length === 1 ? (sets[0] ?? []) : [...new Set(sets.flat())];
+    this.members = membersOf(options.sets);
   }
 
   readonly hasAgreed = (member: number): boolean => {
@@ -67,14 +82,11 @@ export class Round {
   }
 
   #isQuorum(counts: (member: number) => boolean): boolean {
-    const { sets, w, required } = this.#options;
-    return (required === undefined || counts(required)) && isQuorum(sets, counts, w);
+    const { sets, required } = this.#options;
+    return (required === undefined || counts(required)) && isQuorum(sets, counts);
   }
 
   #fail(): void {
-    if (!this.quorum.pending) return;
-    const statuses = [...this.results.values()].map(({ status }) => status);
-    const isContested = statuses.includes('preempted') || statuses.includes('other-layout');
-    this.quorum.reject(new RoundFailure(statuses.includes('refused') && !isContested));
+    if (this.quorum.pending) this.quorum.reject(roundFailure([...this.results.values()]));
   }
 }

@@ -46,6 +46,11 @@ export class SlotHoldings {
     return untilMs === Number.POSITIVE_INFINITY || clock.monotonicMs() < untilMs ? ballot : 0;
   }
 
+  /** True if this node has won the slot in this generation, even if it has lost it since. */
+  wasWon(slot: number): boolean {
+    return this.#generations[slot] === this.generation();
+  }
+
   /** True if this node has every write of the slot, provided that its ballot is still the highest. */
   isComplete(slot: number): boolean {
     return (
@@ -71,17 +76,12 @@ export class SlotHoldings {
   record({ claim, votes }: Election, own: Vote | undefined, generation: number): void {
     const { clock, votersOf: voters } = this.#deps;
     const nowMs = clock.monotonicMs();
-    for (const [at, slot] of claim.slots.entries()) {
-      const ownHash = own?.hasHashes ? own.slots[at] : undefined;
-      const isEqual = (member: number): boolean => {
-        const vote = votes.get(member);
-        const hash = vote?.hasHashes && !vote.mayHaveLost ? vote.slots[at] : undefined;
-        return hash !== undefined && ownHash !== undefined && hash64Equals(hash, ownHash);
-      };
+    const allVotes = [...votes.values()];
+    for (let at = 0; at < claim.slots.length; at += 1) {
+      const slot = claim.slots[at] as number;
+      const isComplete = own?.hasHashes === true && agreeWith(own, at, votes, voters(slot));
       let quietMs = Number.POSITIVE_INFINITY;
-      for (const { slots } of votes.values()) quietMs = Math.min(quietMs, slots[at]?.quietMs ?? 0);
-      const differs = (member: number): boolean => votes.has(member) && !isEqual(member);
-      const isComplete = isQuorum(voters(slot), isEqual) && !voters(slot)[0]?.some(differs);
+      for (const { slots } of allVotes) quietMs = Math.min(quietMs, slots[at]?.quietMs ?? 0);
       this.#ballots[slot] = claim.ballots[at] ?? 0;
       this.#generations[slot] = generation;
       this.#lastRetryAtMs[slot] = nowMs - quietMs;
@@ -103,4 +103,16 @@ export class SlotHoldings {
   release(slots: readonly number[]): void {
     for (const slot of slots) this.#heldUntilMs[slot] = 0;
   }
+}
+
+/** True if a majority has this node's hash for the slot at position `at`, and no owner has another. */
+function agreeWith(own: Vote, at: number, votes: Election['votes'], sets: OwnerSets): boolean {
+  const ownHash = own.slots[at];
+  const isEqual = (member: number): boolean => {
+    const vote = votes.get(member);
+    const hash = vote?.hasHashes && !vote.mayHaveLost ? vote.slots[at] : undefined;
+    return hash !== undefined && ownHash !== undefined && hash64Equals(hash, ownHash);
+  };
+  const differs = (member: number): boolean => votes.has(member) && !isEqual(member);
+  return isQuorum(sets, isEqual) && !sets[0]?.some(differs);
 }

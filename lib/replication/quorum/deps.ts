@@ -35,7 +35,7 @@ export interface PeerCallDeps {
 /** Reports whether this node currently acts as a coordinator. */
 export type LeadershipView = Pick<
   Leadership,
-  | ('isChanging' | 'mayHaveBeenRetried' | 'grantsLeases' | 'isServing')
+  | ('changes' | 'isChanging' | 'mayHaveBeenRetried' | 'grantsLeases' | 'isServing')
   | ('run' | 'heartbeat' | 'onHeartbeat' | 'lostLeadershipSince' | 'stalledSince')
 >;
 

@@ -4,15 +4,13 @@ import { mapDefined } from '../../base/arrays.ts';
 import { ByteReader } from '../../base/byte-reader.ts';
 import { RedisError, StoreError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
+import { andThen, type Deferred } from '../../base/maybe-promise.ts';
+import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import { mergeRecords } from '../../model/causal/record.ts';
 import { decodeRecord } from '../../model/causal/record-codec.ts';
 import { coversDot } from '../../model/causal/version-vector.ts';
 import { withoutFlushed } from '../../model/causal/visibility.ts';
-import {
-  parentRecordKey,
-  type RecordKey,
-  topLevelKeyId,
-} from '../../storage/records/record-key.ts';
+import { parentRecordKey, topLevelKeyId } from '../../storage/records/record-key.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { PayloadSection } from '../ordered/payload.ts';
 import { type PopEntry, readPop } from '../pops/pop-messages.ts';
@@ -32,31 +30,48 @@ export function applySection(
   executor: number | undefined,
 ): MaybePromise<void> {
   const { replica, ring, unackedPops } = deps;
-  const isOwned = ({ recordKey }: { readonly recordKey: RecordKey }): boolean =>
-    ring.isOwner(recordKey.slot);
-  const transactions = mapDefined(
-    decodeCommits(section.transactions, replica.rows.heartbeat),
-    (decoded) => {
-      if (decoded.records.every(isOwned)) return decoded;
-      const records = decoded.records.filter(isOwned);
-      return records.length === 0 ? undefined : { ...decoded, records };
-    },
-  );
-  const pops: PopEntry[] = [];
-  for (const reader = new ByteReader('a pop', section.pops); !reader.isAtEnd; ) {
-    const pop = readPop(reader);
-    if (pop.popped.slice(0, 1).some(isOwned)) pops.push(pop);
-  }
-  const store = (newPops: readonly PopEntry[]): MaybePromise<void> =>
-    storeTransactions(deps, ring.idOf(executor ?? ring.self), transactions, true).then(
-      (statuses) => {
-        if (statuses.includes(commitStatus.refused))
-          throw new RedisError('MISCONF this node cannot store the records');
+  const decoded = decodeCommits(section.transactions, replica.rows.heartbeat);
+  const transactions = ownedPartOf(ring, decoded);
+  const from = ring.idOf(executor ?? ring.self);
+  const store = (): Deferred<void> =>
+    storeTransactions(deps, from, transactions, true).then(requireStored);
+  if (section.pops.length === 0) return store();
+  const pops = ownedPops(ring, section.pops);
+  return andThen(
+    executor === undefined ? withoutAppliedPops(replica, pops, transactions) : pops,
+    (newPops) =>
+      store().then(() => {
         for (const { number, popped } of newPops) unackedPops.trackReplicated(number, popped);
-      },
-    );
-  if (executor !== undefined || pops.length === 0) return store(pops);
-  return withoutAppliedPops(replica, pops, transactions).then(store);
+      }),
+  );
+}
+
+function requireStored(statuses: Buffer): void {
+  for (let at = 0; at < statuses.length; at += 1)
+    if (statuses[at] === commitStatus.refused)
+      throw new RedisError('MISCONF this node cannot store the records');
+}
+
+function ownedPartOf(
+  ring: RingView,
+  transactions: readonly CommittedTransaction[],
+): readonly CommittedTransaction[] {
+  const isOwned = ({ recordKey }: CommittedRecord): boolean => ring.isOwner(recordKey.slot);
+  return mapDefined(transactions, (transaction) => {
+    if (transaction.records.every(isOwned)) return transaction;
+    const records = transaction.records.filter(isOwned);
+    return records.length === 0 ? undefined : { ...transaction, records };
+  });
+}
+
+function ownedPops(ring: RingView, bytes: Buffer): readonly PopEntry[] {
+  const pops: PopEntry[] = [];
+  for (const reader = new ByteReader('a pop', bytes); !reader.isAtEnd; ) {
+    const pop = readPop(reader);
+    const first = pop.popped[0];
+    if (first !== undefined && ring.isOwner(first.recordKey.slot)) pops.push(pop);
+  }
+  return pops;
 }
 
 /**

@@ -325,15 +325,10 @@ export class RecordStaging implements ReplicaStore {
    */
   writeDeferred(rows: readonly StagedRow[], flushed: FlushTimestamps): MaybePromise<void> {
     const done = new Deferred<void>();
+    if (this.#writeIfCurrent(rows, flushed, this.#peek, done)) return done;
     const isWritten = this.#rows.withKeys(
       rows.map(({ recordKey }) => recordKey),
-      (find) => {
-        const isCurrent = ({ recordKey, previous = emptyBytes }: StagedRow): boolean =>
-          sameBytes(find(recordKey) ?? emptyBytes, previous);
-        if (flushed !== this.#deps.flushed() || !rows.every(isCurrent)) return false;
-        this.write(rows, done);
-        return true;
-      },
+      (find) => this.#writeIfCurrent(rows, flushed, find, done),
     );
     return andThen(isWritten, (isDone) => {
       if (isDone) return done;
@@ -344,6 +339,24 @@ export class RecordStaging implements ReplicaStore {
       }));
       return this.merge(incoming, noop, undefined);
     });
+  }
+
+  readonly #peek: FindRow = (recordKey) => this.#rows.peekForUpdate(recordKey);
+
+  #writeIfCurrent(
+    rows: readonly StagedRow[],
+    flushed: FlushTimestamps,
+    find: FindRow,
+    waiter: CommitWaiter,
+  ): boolean {
+    if (flushed !== this.#deps.flushed()) return false;
+    for (let at = 0; at < rows.length; at += 1) {
+      const { recordKey, previous = emptyBytes } = rows[at] as StagedRow;
+      const found = find(recordKey);
+      if (found === undefined || !sameBytes(found, previous)) return false;
+    }
+    this.write(rows, waiter);
+    return true;
   }
 
   /**

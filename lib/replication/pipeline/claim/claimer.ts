@@ -6,11 +6,9 @@
 import { NotCoordinator, RedisError } from '../../../base/errors.ts';
 import { runWithCallbacks } from '../../../base/maybe-promise.ts';
 import type { System } from '../../../base/runtime/interfaces.ts';
-import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import { majorityOf } from '../../../cluster/membership/paxos.ts';
 import type { Store } from '../../../storage/engine/store.ts';
 import { distinctSlots } from '../../../storage/records/record-key.ts';
-import type { LockTable } from '../../locks/lock-table.ts';
 import type { OperationCounts } from '../../operations/operation-counts.ts';
 import type { RequestId, RequestIdentity } from '../../operations/request-identity.ts';
 import { CommittedEarlier, requestIdText } from '../../operations/request-identity.ts';
@@ -24,7 +22,6 @@ import { noLookUps } from '../../ordered/proposer.ts';
 import type { Receipt } from '../../ordered/receipt-log.ts';
 import { decodeReceipts } from '../../ordered/receipt-log.ts';
 import { RoundFailure } from '../../ordered/round.ts';
-import type { SlotHoldings } from '../../ordered/slot-holdings.ts';
 import type { OperationSettings } from '../../quorum/deps.ts';
 import { tooFewReplicasError, uncertainWriteError } from '../../quorum/quorum-errors.ts';
 import { hasRemoteKeys } from '../../quorum/routes.ts';
@@ -33,15 +30,13 @@ import { mayGoUnfenced, needsDirectCommit, needsNoFence } from '../requests/orde
 import { mayBeSloppy } from '../requests/sloppy-quorum.ts';
 import { storageRefusal } from '../requests/storage-refusal.ts';
 import type { Doubt, WriteRequest } from '../requests/write-request.ts';
+import { IdleSlots, type IdleSlotsDeps } from './idle-slots.ts';
 import type { ClaimLocks, OrderedState } from './ordered-state.ts';
 
-export interface ClaimerDeps {
+export interface ClaimerDeps extends IdleSlotsDeps {
   readonly consensus: Consensus;
   readonly counts: OperationCounts;
-  readonly holdings: SlotHoldings;
-  readonly ring: RingView;
   readonly settings: () => OperationSettings;
-  readonly claimed: LockTable;
   readonly store: Pick<Store, 'rejection'>;
   readonly system: System;
 }
@@ -66,6 +61,7 @@ interface Candidate {
 
 export class Claimer implements ClaimLocks {
   readonly #deps: ClaimerDeps;
+  readonly #idleSlots: IdleSlots;
   readonly #onClaimed: (batch: Batch) => void;
   /**
    * Batches that await an election, grouped by owners so that each group needs one prepare round.
@@ -74,6 +70,7 @@ export class Claimer implements ClaimLocks {
 
   constructor(deps: ClaimerDeps, onClaimed: (batch: Batch) => void) {
     this.#deps = deps;
+    this.#idleSlots = new IdleSlots(deps);
     this.#onClaimed = onClaimed;
   }
 
@@ -210,8 +207,23 @@ export class Claimer implements ClaimLocks {
     }
   }
 
+  /** Retries are urgent, and an idle slot may have caused an earlier failure, so both go without any. */
+  async #winFor(candidates: readonly Candidate[]): Promise<Election | RoundFailure> {
+    const { claimed } = this.#deps;
+    const request = this.#electionFor(candidates);
+    if (request.lookUps.length > 0 || candidates.some(({ failures }) => failures > 0))
+      return this.#win(request);
+    const lockIds = this.#idleSlots.choose(request.slots[0] ?? 0);
+    void claimed.lock(lockIds);
+    try {
+      return await this.#win({ ...request, slots: [...request.slots, ...lockIds] });
+    } finally {
+      claimed.release({ lockIds });
+    }
+  }
+
   async #elect(candidates: readonly Candidate[]): Promise<void> {
-    const election = await this.#win(this.#electionFor(candidates));
+    const election = await this.#winFor(candidates);
     if (election instanceof RoundFailure) {
       const blocked = new Set(election.blockedSlots);
       for (const candidate of candidates) {
@@ -248,7 +260,7 @@ export class Claimer implements ClaimLocks {
         continue;
       }
       if (left.length < batch.requests.length) batch.restart(left);
-      state.ballots = slots.map((slot, at) => ballots.get(slot) ?? state.ballots[at] ?? 0);
+      state.ballots = Array.from(slots, (slot, at) => ballots.get(slot) ?? state.ballots[at] ?? 0);
       this.#onClaimed(batch);
     }
   }

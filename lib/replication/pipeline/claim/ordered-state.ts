@@ -4,6 +4,7 @@
  * Cached collections are changed in place meanwhile, which only the lock holder can see.
  */
 
+import { appendItem } from '../../../base/arrays.ts';
 import { maxBorrowedBytes, pooledCopy } from '../../../base/bytes.ts';
 import { storedCollectionKind } from '../../../storage/records/meta-row.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
@@ -37,7 +38,7 @@ export class OrderedState implements Claim, LockRequest {
   readonly #claims: ClaimLocks;
   /** The size of all rows added so far. */
   bytes = 0;
-  #rows: readonly StagedRow[] = none;
+  #rows: StagedRow[] = [];
   /** Replaces `#rows` once a second transaction needs them. In the order of the last writes. */
   #rowsById: Map<string, StagedRow> | undefined;
   /** The cached collections that hold changes, by key id. */
@@ -74,9 +75,13 @@ export class OrderedState implements Claim, LockRequest {
   }
 
   add(rows: readonly StagedRow[]): void {
-    for (const { row } of rows) this.bytes += row.length;
-    if (!this.hasRows) this.#rows = rows.map(retainPrevious);
-    else for (const staged of rows) this.#put(this.#index(), staged);
+    const isFirst = !this.hasRows;
+    for (let at = 0; at < rows.length; at += 1) {
+      const staged = rows[at] as StagedRow;
+      this.bytes += staged.row.length;
+      if (isFirst) this.#rows = appendItem(this.#rows, retainPrevious(staged));
+      else this.#put(this.#index(), staged);
+    }
   }
 
   rowOf({ id }: RecordKey): Buffer | undefined {

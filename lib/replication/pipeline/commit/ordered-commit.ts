@@ -45,7 +45,7 @@ export interface OrderedCommitDeps extends QuorumCommitDeps {
 const maxProposalBytes = 256 * 1024;
 
 /** The longest wait for the previous proposal, whose owners may be far away. */
-const maxGatherMs = 5;
+const maxGatherMs = 10;
 
 type DirectStage = Pick<DirectCommit, 'addCopies' | 'awaitReads' | 'refuseUnlessReachable'>;
 
@@ -55,6 +55,7 @@ export class OrderedCommit implements RequestWait {
   #submitted: OrderedBatch[] = [];
   /** The latest proposal, until it is chosen or has failed. */
   #undecided: ProposalDraft | undefined;
+  /** Never cancelled, because a timer for each proposal would cost more than an early one. */
   #gatherTimer: Timer | undefined;
 
   constructor(deps: OrderedCommitDeps, direct: DirectStage) {
@@ -104,7 +105,7 @@ export class OrderedCommit implements RequestWait {
       );
     } else if (this.#submitted.push(ordered) === 1) {
       if (this.#undecided === undefined) timers.soon(this.#proposeAll);
-      else this.#gatherTimer = timers.after(maxGatherMs, this.#proposeAll);
+      else this.#gatherTimer ??= timers.after(maxGatherMs, this.#onGatherTimer);
     }
   }
 
@@ -140,14 +141,17 @@ export class OrderedCommit implements RequestWait {
     throw tooFewReplicasError(needed, Math.min(needed - 1, reachable));
   }
 
+  readonly #onGatherTimer = (): void => {
+    this.#gatherTimer = undefined;
+    this.#proposeAll();
+  };
+
   readonly #proposeAll = (): void => {
     const { consensus, ring } = this.#deps;
     const drafts: ProposalDraft[] = [];
     const preempted: OrderedBatch[] = [];
     const submitted = this.#submitted;
     this.#submitted = [];
-    this.#gatherTimer?.cancel();
-    this.#gatherTimer = undefined;
     for (const ordered of submitted) {
       if (ordered.layout !== ring.version || !consensus.acceptor.core.allows(ordered))
         preempted.push(ordered);
@@ -224,7 +228,7 @@ export class OrderedCommit implements RequestWait {
   #onDecided(draft: ProposalDraft): void {
     if (this.#undecided !== draft) return;
     this.#undecided = undefined;
-    if (this.#gatherTimer !== undefined) void Promise.resolve().then(this.#proposeAll);
+    if (this.#submitted.length > 0) void Promise.resolve().then(this.#proposeAll);
   }
 
   #write({ batches, rows }: ProposalDraft): MaybePromise<void> {

@@ -53,9 +53,12 @@ export class ProposalDraft implements Claim {
   add(ordered: OrderedBatch): void {
     const { ballots, rows, slots } = ordered;
     this.batches.push(ordered);
-    for (const slot of slots) this.slots.push(slot);
-    for (const ballot of ballots) this.ballots.push(ballot);
-    for (const staged of rows) {
+    for (let at = 0; at < slots.length; at += 1) {
+      this.slots.push(slots[at] as number);
+      this.ballots.push(ballots[at] as number);
+    }
+    for (let at = 0; at < rows.length; at += 1) {
+      const staged = rows[at] as StagedRow;
       this.rows.push(staged);
       this.bytes += staged.recordKey.storageKey.length + staged.row.length;
     }

@@ -113,6 +113,7 @@ export class Forwarder {
       skipsLease,
     });
     message.add(request, timeoutMs);
+    message.hasPlainSet ||= isWatched && request.access === 'overwrite';
     request.waitsFor = message;
   }
 
@@ -192,11 +193,14 @@ export class Forwarder {
 }
 
 const initialBufferBytes = 1024;
+/** After a longer pause on its link, a plain SET could look abandoned and be fenced (rule: plain SET). */
+const plainSetTokenAgeMs = 75;
 
 class ForwardMessage implements OutboxMessage, RequestWait {
   readonly body: ByteWriter = new ByteWriter(initialBufferBytes);
   readonly member: number;
   readonly createdAtMs: number;
+  hasPlainSet = false;
   readonly #deps: ForwarderDeps;
   /** An entry is cleared when its result arrives. */
   readonly #receivers: (ResultReceiver | undefined)[] = [];
@@ -218,6 +222,8 @@ class ForwardMessage implements OutboxMessage, RequestWait {
   }
 
   send(): void {
+    const { ring, transport } = this.#deps;
+    if (this.hasPlainSet) transport.refreshToken(ring.idOf(this.member), plainSetTokenAgeMs);
     const deliver = (reply: Buffer): void => this.#deliver(reply);
     const message = { kind: peerKinds.forward, body: this.body.finish(), onPart: deliver };
     const call = callMember(this.#deps, this.member, message, this.#timeoutMs);

@@ -1,0 +1,190 @@
+/**
+ * Takes one proposal to its owners. It is chosen once a majority has accepted it, and settled once a
+ * majority has applied it. With up to three owners, one message does both.
+ */
+
+import { Deferred, type Listener } from '../../base/maybe-promise.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
+import type { Claim, Proposal } from './acceptor-core.ts';
+import { isQuorum, type OwnerSets } from './election-core.ts';
+import type { OrderedRequest } from './ordered-messages.ts';
+import { type CallResult, contestedMs, membersOf, roundFailure, toCallResult } from './round.ts';
+
+export interface SenderDeps {
+  readonly self: number;
+  readonly system: Pick<System, 'timers'>;
+  /** Calls a member, which may be this node. */
+  call(member: number, request: OrderedRequest): Deferred<CallResult>;
+  /** Tells a member that a majority has applied the proposal. It may be delayed or lost. */
+  settle(member: number, id: number): void;
+}
+
+export interface SenderListener {
+  /** Called for each response other than `ok` to the request to accept. */
+  onDeclined(claim: Claim, result: CallResult): void;
+  /** Called for each owner that lacks the chosen proposal. */
+  onMissed(member: number): void;
+}
+
+/** How far an owner has come. One that has declined the ballot can still apply a chosen proposal. */
+const progress = { failed: 0, declined: 1, asked: 2, accepted: 3, applied: 4 } as const;
+
+export class ProposalSender {
+  /** See `Proposer.propose`. */
+  readonly outcome: Deferred<boolean> = new Deferred<boolean>();
+  readonly #deps: SenderDeps;
+  readonly #proposal: Proposal;
+  readonly #sets: OwnerSets;
+  readonly #members: readonly number[];
+  readonly #listener: SenderListener;
+  /** By member number. */
+  readonly #progress: number[] = [];
+  readonly #failures: CallResult[] = [];
+  #phase: 'proposed' | 'chosen' | 'settled' | 'lost' = 'proposed';
+  #layout: number;
+  #w = 0;
+  #awaitsSelf = false;
+  /** True if any other owner completes the majority, once this node has logged the proposal. */
+  #isDecisive = false;
+
+  constructor(deps: SenderDeps, proposal: Proposal, sets: OwnerSets, listener: SenderListener) {
+    this.#deps = deps;
+    this.#proposal = proposal;
+    this.#sets = sets;
+    this.#members = membersOf(sets);
+    this.#listener = listener;
+    this.#layout = proposal.layout;
+  }
+
+  propose(w: number): Deferred<boolean> {
+    const { self } = this.#deps;
+    const members = this.#members;
+    this.#w = w;
+    this.#awaitsSelf = members.includes(self);
+    this.#isDecisive = this.#awaitsSelf && this.#sets.length === 1 && members.length <= 3;
+    for (let at = 0; at < members.length; at += 1)
+      this.#progress[members[at] as number] = progress.asked;
+    const request = { op: 'accept', isDecisive: false, proposal: this.#proposal } as const;
+    if (this.#isDecisive) this.#send(self, request);
+    else for (const member of members) this.#send(member, request);
+    return this.outcome;
+  }
+
+  /** Applies a proposal that is known to be chosen, which needs no ballot. */
+  spread(layout: number): Deferred<boolean> {
+    this.#layout = layout;
+    for (const member of this.#members) this.#progress[member] = progress.declined;
+    this.#onChosen();
+    return this.outcome;
+  }
+
+  onAcceptResult(member: number, result: CallResult): void {
+    const isSelf = member === this.#deps.self;
+    if (result.status !== 'ok') this.#onDeclined(member, result);
+    else {
+      this.#progress[member] = this.#isDecisive && !isSelf ? progress.applied : progress.accepted;
+      if (this.#isDecisive && isSelf) this.#sendDecisive();
+    }
+    if (this.#phase === 'proposed') {
+      if (this.#isQuorum(progress.accepted, 0)) this.#onChosen();
+    } else if (this.#phase !== 'lost') {
+      this.#teach(member);
+      this.#advance();
+    }
+  }
+
+  onLearnResult(member: number, result: CallResult): void {
+    const { status } = result;
+    this.#progress[member] = status === 'ok' ? progress.applied : progress.failed;
+    if (status !== 'ok') this.#failures.push(result);
+    if (status !== 'ok' && status !== 'unknown-proposal') this.#listener.onMissed(member);
+    this.#advance();
+  }
+
+  #sendDecisive(): void {
+    const members = this.#members;
+    const request = { op: 'accept', isDecisive: true, proposal: this.#proposal } as const;
+    for (let at = 0; at < members.length; at += 1)
+      if (members[at] !== this.#deps.self) this.#send(members[at] as number, request);
+  }
+
+  #onDeclined(member: number, result: CallResult): void {
+    const { self, system } = this.#deps;
+    const hasFailed = result.status === 'silent' || result.status === 'refused';
+    this.#progress[member] = hasFailed ? progress.failed : progress.declined;
+    this.#failures.push(result);
+    this.#listener.onDeclined(this.#proposal, result);
+    if ((this.#isDecisive && member === self) || !this.#isQuorum(progress.asked, 0)) this.#lose();
+    else if (result.status === 'preempted') system.timers.after(contestedMs, () => this.#lose());
+  }
+
+  #lose(): void {
+    if (this.#phase !== 'proposed') return;
+    this.#phase = 'lost';
+    this.outcome.reject(roundFailure(this.#failures));
+  }
+
+  #onChosen(): void {
+    const members = this.#members;
+    this.#phase = 'chosen';
+    for (let at = 0; at < members.length; at += 1) this.#teach(members[at] as number);
+    this.#advance();
+  }
+
+  /** Has an owner apply the chosen proposal, unless it has done so or has yet to answer. */
+  #teach(member: number): void {
+    const reached = this.#progress[member];
+    if (reached === progress.failed) this.#listener.onMissed(member);
+    if (reached !== progress.accepted && reached !== progress.declined) return;
+    const isHeld = reached === progress.accepted && member !== this.#deps.self;
+    const proposal = isHeld ? undefined : this.#proposal;
+    this.#send(member, { op: 'learn', layout: this.#layout, id: this.#proposal.id, proposal });
+  }
+
+  #advance(): void {
+    const members = this.#members;
+    if (!this.outcome.pending) return;
+    if (this.#phase === 'chosen') {
+      const own = this.#awaitsSelf ? this.#progress[this.#deps.self] : progress.applied;
+      if (own === progress.failed || !this.#isQuorum(progress.declined, 0))
+        this.outcome.reject(roundFailure(this.#failures));
+      if (own !== progress.applied || !this.#isQuorum(progress.applied, 0)) return;
+      this.#phase = 'settled';
+      for (let at = 0; at < members.length; at += 1)
+        this.#deps.settle(members[at] as number, this.#proposal.id);
+    }
+    if (this.#isQuorum(progress.applied, this.#w)) this.outcome.resolve(true);
+    else if (!this.#isQuorum(progress.declined, this.#w)) this.outcome.resolve(false);
+  }
+
+  #isQuorum(atLeast: number, w: number): boolean {
+    return isQuorum(this.#sets, (member) => (this.#progress[member] as number) >= atLeast, w);
+  }
+
+  #send(member: number, request: OrderedRequest): void {
+    this.#deps
+      .call(member, request)
+      .addListener(new OwnerCall(this, member, request.op === 'learn'));
+  }
+}
+
+class OwnerCall implements Listener<CallResult> {
+  readonly #sender: ProposalSender;
+  readonly #member: number;
+  readonly #isLearn: boolean;
+
+  constructor(sender: ProposalSender, member: number, isLearn: boolean) {
+    this.#sender = sender;
+    this.#member = member;
+    this.#isLearn = isLearn;
+  }
+
+  onValue(result: CallResult): void {
+    if (this.#isLearn) this.#sender.onLearnResult(this.#member, result);
+    else this.#sender.onAcceptResult(this.#member, result);
+  }
+
+  onError(error: unknown): void {
+    this.onValue(toCallResult(error));
+  }
+}
