@@ -19,13 +19,16 @@ export const blockingMutants: readonly Mutant[] = [
     'isOver || isConfirmationDue ?',
     'isConfirmationDue ?',
   ),
-  mutant(
-    'BL2',
-    'a pop passes over an unconfirmed key of higher priority',
-    command,
-    'returnsAllKeys || index <= last',
-    'returnsAllKeys || due.includes(index)',
-  ),
+  {
+    ...mutant(
+      'BL2',
+      'a pop passes over an unconfirmed key of higher priority',
+      command,
+      'returnsAllKeys || index <= last',
+      'returnsAllKeys || due.includes(index)',
+    ),
+    only: 'unfenced-workers',
+  },
   mutant(
     'BL3',
     'a client that leaves does not return its wakeup',
@@ -40,13 +43,16 @@ export const blockingMutants: readonly Mutant[] = [
     'if (standing.length < count) {',
     'if (false) {',
   ),
-  mutant(
-    'BL5',
-    'a key is presumed empty after an attempt that preceded its registration',
-    watch,
-    '    this.#isRegistered = isRegistered;\n',
-    '    this.#isRegistered = isRegistered;\n    if (isRegistered) this.emptyAttemptAt = this.#events.next() + 2;\n',
-  ),
+  {
+    ...mutant(
+      'BL5',
+      'a key is presumed empty after an attempt that preceded its registration',
+      watch,
+      '    this.#isRegistered = isRegistered;\n',
+      '    this.#isRegistered = isRegistered;\n    if (isRegistered) this.emptyAttemptAt = this.#events.next() + 2;\n',
+    ),
+    only: 'unfenced-workers',
+  },
   mutant(
     'BL6',
     'the end of a registration is not resent',
@@ -89,11 +95,14 @@ export const blockingMutants: readonly Mutant[] = [
     'this.unchangedUntilMs = changedAtMs;',
     'this.unchangedUntilMs = 0;',
   ),
-  mutant(
-    'BL12',
-    'an element is not reassigned when the node of its client fails',
-    queues,
-    'this.#assignSoon(queue, share);',
-    '',
-  ),
+  {
+    ...mutant(
+      'BL12',
+      'an element is not reassigned when the node of its client fails',
+      queues,
+      'this.#assignSoon(queue, share);',
+      '',
+    ),
+    spec: 'spec/replication/blocking/wait-queues.spec.ts',
+  },
 ];

@@ -32,7 +32,7 @@ export const collectionMutants: readonly Mutant[] = [
   {
     name: 'C3',
     why: 'the coordinator uses its local elements without reading a quorum',
-    only: 'carts',
+    only: 'unfenced-carts',
     edits: [
       {
         file: 'lib/replication/reads/element-reads.ts',

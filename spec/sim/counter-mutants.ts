@@ -92,7 +92,7 @@ export const counterMutants: readonly Mutant[] = [
   {
     name: 'counter-loses-expiry',
     why: 'an increment on a fallback removes the expiry',
-    only: 'counters',
+    only: 'unfenced-counters',
     edits: [
       {
         file: 'lib/model/causal/counter-merge.ts',

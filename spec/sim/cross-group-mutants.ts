@@ -6,7 +6,7 @@ export const crossGroupMutants: readonly Mutant[] = [
   {
     name: 'cross-group-shows-part',
     why: 'plain reads see one group of a transaction before another has it',
-    only: 'cross-group',
+    only: 'unfenced-cross-group',
     edits: [
       {
         file: 'lib/replication/locks/hidden-keys.ts',
@@ -30,7 +30,7 @@ export const crossGroupMutants: readonly Mutant[] = [
   {
     name: 'cross-group-extends-unlocked',
     why: 'a key that a script discovers is used although its lease was refused',
-    only: 'cross-group',
+    only: 'unfenced-cross-group',
     edits: [
       {
         file: 'lib/replication/locks/leases.ts',

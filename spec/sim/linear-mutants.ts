@@ -19,7 +19,7 @@ export const linearMutants: readonly Mutant[] = [
   {
     name: 'L2',
     why: 'a transaction releases its leases before reading its keys',
-    only: 'transfers',
+    only: 'unfenced-transfers',
     edits: [
       {
         file: 'lib/replication/pipeline/lock/lease-scheduler.ts',
@@ -31,7 +31,7 @@ export const linearMutants: readonly Mutant[] = [
   {
     name: 'L3',
     why: 'any owner coordinates a plain SET, so a concurrent INCR elsewhere overwrites it',
-    only: 'linear-healthy',
+    only: 'unfenced-linear-healthy',
     edits: [
       {
         file: 'lib/replication/pipeline/route/router.ts',
@@ -80,7 +80,7 @@ export const linearMutants: readonly Mutant[] = [
   {
     name: 'L7',
     why: 'a read returns a value before R nodes hold it, so a later read returns an older one',
-    only: 'linear-crowd',
+    only: 'unfenced-linear-crowd',
     edits: [
       {
         file: 'lib/replication/reads/digest-reads.ts',

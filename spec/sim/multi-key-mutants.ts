@@ -18,7 +18,7 @@ export const multiKeyMutants: readonly Mutant[] = [
   {
     name: 'MK2',
     why: 'MGET accepts values that changed between its two quorum reads',
-    only: 'multi-key',
+    only: 'unfenced-multi-key',
     edits: [
       {
         file: 'lib/replication/reads/atomic-reads.ts',

@@ -109,7 +109,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'V8',
     why: 'the clean-shutdown marker is left in place and trusted without storage or peer checks',
-    only: 'small',
+    only: 'unfenced-small',
     runs: 4000,
     edits: [
       {
@@ -144,7 +144,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'B7',
     why: 'two writes of one key interleave while the first waits for the disk',
-    only: 'small',
+    only: 'unfenced-small',
     edits: [
       {
         file: 'lib/storage/replica/rows/row-store.ts',
@@ -161,17 +161,19 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'B8',
     why: 'a DYN.PUT is retried at the next coordinator when the first stops responding',
+    only: 'unfenced-usual',
     edits: [
       {
-        file: 'lib/replication/pipeline/modes/direct-mode.ts',
-        find: 'if (router.mayRepeat(request))',
-        replace: "if (router.mayRepeat(request) || request.access === 'context')",
+        file: 'lib/replication/pipeline/route/router.ts',
+        find: "if (access !== 'overwrite') return false;",
+        replace: "if (access === 'modify') return false;",
       },
     ],
   },
   {
     name: 'B10',
     why: 'one fallback stands in for two owners and is counted twice toward W',
+    only: 'unfenced-usual',
     edits: [
       {
         file: 'lib/replication/replicator/partition-write.ts',
@@ -256,7 +258,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'B23b',
     why: 'an acceptor votes in ballots lower than its promise',
-    only: 'changing',
+    only: 'unfenced-changing',
     edits: [
       {
         file: 'lib/cluster/membership/paxos.ts',
@@ -314,7 +316,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'B22',
     why: 'an old owner deletes records that the new owners have not confirmed',
-    only: 'changing',
+    only: 'unfenced-changing',
     edits: [
       {
         file: 'lib/replication/handoff/partition-cleanup.ts',
@@ -378,7 +380,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'G0',
     why: 'tombstones are purged without a grace period once all owners have confirmed them',
-    only: 'patient',
+    only: 'unfenced-patient',
     edits: [
       {
         file: 'lib/replication/antientropy/reaper.ts',
@@ -436,7 +438,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'B14',
     why: 'hints are dropped when their target no longer owns the key',
-    only: 'changing',
+    only: 'unfenced-changing',
     edits: [
       {
         file: 'lib/replication/handoff/hinted-handoff.ts',

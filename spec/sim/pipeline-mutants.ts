@@ -6,7 +6,7 @@ export const pipelineMutants: readonly Mutant[] = [
   {
     name: 'P1',
     why: 'a key is not read from the quorum although its Merkle leaf differs',
-    only: 'transfers',
+    only: 'unfenced-transfers',
     edits: [
       {
         file: 'lib/replication/reads/leaf-checks.ts',
@@ -18,7 +18,7 @@ export const pipelineMutants: readonly Mutant[] = [
   {
     name: 'P2',
     why: 'a transaction returns a value whose commit has not reached W nodes',
-    only: 'linear-crowd',
+    only: 'unfenced-linear-crowd',
     edits: [
       {
         file: 'lib/replication/quorum/pending-commits.ts',
@@ -30,7 +30,7 @@ export const pipelineMutants: readonly Mutant[] = [
   {
     name: 'P3',
     why: 'a node executes without a lease on a slot that it does not coordinate',
-    only: 'linear-healthy',
+    only: 'unfenced-linear-healthy',
     edits: [
       {
         file: 'lib/replication/pipeline/lock/locker.ts',
@@ -59,7 +59,7 @@ export const pipelineMutants: readonly Mutant[] = [
   {
     name: 'P5',
     why: 'a lease is released before the commits made under it are sent',
-    only: 'transfers',
+    only: 'unfenced-transfers',
     edits: [
       {
         file: 'lib/replication/replicator/replication.ts',
@@ -72,6 +72,7 @@ export const pipelineMutants: readonly Mutant[] = [
   {
     name: 'P6',
     why: 'an unanswered INCR is forwarded again, so it is applied twice',
+    only: 'unfenced-usual',
     edits: [
       {
         file: 'lib/replication/pipeline/modes/direct-mode.ts',

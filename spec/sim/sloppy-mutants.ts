@@ -52,7 +52,7 @@ export const sloppyMutants = [
   {
     name: 'SW5',
     why: 'an expiry also supersedes the elements written after it',
-    only: 'sloppy',
+    only: 'unfenced-sloppy',
     edits: [
       {
         file: 'lib/storage/records/provisional-metadata.ts',

@@ -4,6 +4,7 @@ import { expect } from 'chai';
 import { Replica } from '../../lib/storage/replica/replica.ts';
 import { repairKinds } from '../support/repair-kinds.ts';
 import { SimRing } from './sim-ring.ts';
+import { withoutDefaultFencing } from './unfenced.ts';
 
 describe('a new coordinator with the metadata of a deleted collection, but no elements', () => {
   const { mergeIfFits } = Replica.prototype;
@@ -11,7 +12,11 @@ describe('a new coordinator with the metadata of a deleted collection, but no el
     Replica.prototype.mergeIfFits = mergeIfFits;
   });
 
-  it('finds the key missing after a quorum read that repaired nothing', async () => {
+  it('finds the key missing after a quorum read that repaired nothing', expectKeyMissing);
+
+  it('does so without fencing too', () => withoutDefaultFencing(expectKeyMissing));
+
+  async function expectKeyMissing() {
     const ring = await new SimRing(1, { nodes: 3 }).bootstrap();
     for (const kind of repairKinds) ring.droppedKinds.add(kind);
     // The first node takes over this key if the third fails.
@@ -41,5 +46,5 @@ describe('a new coordinator with the metadata of a deleted collection, but no el
     const add = "return redis.call('SADD', KEYS[1], 'other')";
     expect(await ring.time.run(connection.send('EVAL', add, 1, key))).to.match(/^-UNAVAILABLE/);
     expect(await ring.run(0, 'EXPIRE', key, 100)).to.equal(0);
-  });
+  }
 });

@@ -6,7 +6,7 @@ export const transactionMutants: readonly Mutant[] = [
   {
     name: 'U1',
     why: 'a transaction is stored in two batches, so a crash can leave half of it',
-    only: 'transfers',
+    only: 'unfenced-transfers',
     edits: [
       {
         file: 'lib/storage/replica/rows/row-store.ts',
@@ -55,7 +55,7 @@ export const transactionMutants: readonly Mutant[] = [
   {
     name: 'U5',
     why: 'a lease is granted while a write is still being stored, and the holder overwrites it',
-    only: 'transfers',
+    only: 'unfenced-transfers',
     edits: [
       {
         file: 'lib/replication/frontend/transaction-service.ts',
@@ -86,7 +86,7 @@ export const transactionMutants: readonly Mutant[] = [
   {
     name: 'U6',
     why: 'a stopping node does not wait for its peers to receive its replies',
-    only: 'transfers',
+    only: 'unfenced-transfers',
     edits: [
       {
         file: 'lib/cluster/leadership/leadership.ts',
@@ -98,7 +98,7 @@ export const transactionMutants: readonly Mutant[] = [
   {
     name: 'U7',
     why: 'an element popped for a client whose node crashed is not requeued',
-    only: 'queues',
+    only: 'unfenced-queues',
     edits: [
       {
         file: 'lib/replication/pops/unacked-pops.ts',
