@@ -2,6 +2,7 @@
 
 import { expect } from 'chai';
 import { SimRing } from './sim-ring.ts';
+import { withoutDefaultFencing } from './unfenced.ts';
 
 async function startRing(nodes: number, strict = 'no') {
   const directives = { 'quorum-strict': strict, 'request-timeout-ms': '1500' };
@@ -37,7 +38,11 @@ describe('a broken link', () => {
     });
   }
 
-  it('loses no increment of a field with an expiry', async () => {
+  it('loses no increment of a field with an expiry', expectAllIncrements);
+
+  it('loses none without fencing either', () => withoutDefaultFencing(expectAllIncrements));
+
+  async function expectAllIncrements() {
     const { ring, roles, breakLink } = await startRing(3);
     const [first = 0, second = 0, third = 0] = roles;
     await ring.run(first, 'HSETEX', 'k', 'EX', 500, 'FIELDS', 1, 'f', 0);
@@ -55,5 +60,5 @@ describe('a broken link', () => {
     expect(((await ring.run(third, 'HTTL', 'k', 'FIELDS', 1, 'f')) as number[])[0]).to.be.above(
       800,
     );
-  });
+  }
 });
