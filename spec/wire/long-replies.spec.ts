@@ -55,19 +55,20 @@ describe('a reply that is too long to build in memory', () => {
 
   for (const node of [0, 1]) {
     it(`shows the list at one instant, in order with pipelined requests, through node ${node}`, async () => {
+      const key = `list:${node}`;
       const { client: writer, port } = ring().node(node);
       await writer
         .multi()
-        .del('k')
-        .rpush('k', ...texts)
+        .del(key)
+        .rpush(key, ...texts)
         .exec();
       const client = await RawClient.connect(port);
       client.socket.pause();
       const requests = [
-        ['LRANGE', 'k', 0, -1],
-        ['LSET', 'k', -1, 'new'],
-        ['LRANGE', 'k', 0, -1],
-        ['DEL', 'k'],
+        ['LRANGE', key, 0, -1],
+        ['LSET', key, -1, 'new'],
+        ['LRANGE', key, 0, -1],
+        ['DEL', key],
         ['RPUSH', 'done', 1],
       ];
       client.send(Buffer.concat(requests.map((words) => encodeRequest(...words))));
