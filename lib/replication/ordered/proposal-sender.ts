@@ -1,5 +1,5 @@
 /**
- * Takes one proposal to its owners. It is chosen once a majority has accepted it, and settled once a
+ * Replicates one proposal to its owners. It is chosen once a majority has accepted it, and settled once a
  * majority has applied it. With up to three owners, one message does both.
  */
 
@@ -15,18 +15,18 @@ export interface SenderDeps {
   readonly system: Pick<System, 'timers'>;
   /** Calls a member, which may be this node. */
   call(member: number, request: OrderedRequest): Deferred<CallResult>;
-  /** Tells a member that a majority has applied the proposal. It may be delayed or lost. */
+  /** Tells a member that a majority has applied the proposal. The notice may be delayed or lost. */
   settle(member: number, id: number): void;
 }
 
 export interface SenderListener {
-  /** Called for each response other than `ok` to the request to accept. */
+  /** Called when an `accept` request is rejected or fails. */
   onDeclined(claim: Claim, result: CallResult): void;
   /** Called for each owner that lacks the chosen proposal. */
   onMissed(member: number): void;
 }
 
-/** How far an owner has come. One that has declined the ballot can still apply a chosen proposal. */
+/** An owner's state, in ascending order. An owner that declined can still apply a chosen proposal. */
 const progress = { failed: 0, declined: 1, asked: 2, accepted: 3, applied: 4 } as const;
 
 export class ProposalSender {
@@ -44,7 +44,7 @@ export class ProposalSender {
   #layout: number;
   #w = 0;
   #awaitsSelf = false;
-  /** True if any other owner completes the majority, once this node has logged the proposal. */
+  /** True if this node and any one follower form a majority, so followers apply on accepting. */
   #isDecisive = false;
 
   constructor(deps: SenderDeps, proposal: Proposal, sets: OwnerSets, listener: SenderListener) {
@@ -88,7 +88,7 @@ export class ProposalSender {
     if (this.#phase === 'proposed') {
       if (this.#isQuorum(progress.accepted, 0)) this.#onChosen();
     } else if (this.#phase !== 'lost') {
-      this.#teach(member);
+      this.#sendLearn(member);
       this.#advance();
     }
   }
@@ -127,12 +127,12 @@ export class ProposalSender {
   #onChosen(): void {
     const members = this.#members;
     this.#phase = 'chosen';
-    for (let at = 0; at < members.length; at += 1) this.#teach(members[at] as number);
+    for (let at = 0; at < members.length; at += 1) this.#sendLearn(members[at] as number);
     this.#advance();
   }
 
-  /** Has an owner apply the chosen proposal, unless it has done so or has yet to answer. */
-  #teach(member: number): void {
+  /** Sends `learn` to an owner that has answered `accept` but has not applied the proposal. */
+  #sendLearn(member: number): void {
     const reached = this.#progress[member];
     if (reached === progress.failed) this.#listener.onMissed(member);
     if (reached !== progress.accepted && reached !== progress.declined) return;

@@ -207,7 +207,7 @@ export class Claimer implements ClaimLocks {
     }
   }
 
-  /** Retries are urgent, and an idle slot may have caused an earlier failure, so both go without any. */
+  /** Adds idle slots, except for a retried request, which is urgent, or after a failed election. */
   async #winFor(candidates: readonly Candidate[]): Promise<Election | RoundFailure> {
     const { claimed } = this.#deps;
     const request = this.#electionFor(candidates);

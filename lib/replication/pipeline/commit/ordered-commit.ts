@@ -55,7 +55,7 @@ export class OrderedCommit implements RequestWait {
   #submitted: OrderedBatch[] = [];
   /** The latest proposal, until it is chosen or has failed. */
   #undecided: ProposalDraft | undefined;
-  /** Never cancelled, because a timer for each proposal would cost more than an early one. */
+  /** Left running between proposals, because resetting it costs more than occasionally proposing early. */
   #gatherTimer: Timer | undefined;
 
   constructor(deps: OrderedCommitDeps, direct: DirectStage) {

@@ -69,7 +69,7 @@ export class TableGuard {
   readonly #latency: ReadLatency;
   /** By table number, oldest first. */
   readonly #indexes = new Map<number, TrustedIndex>();
-  /** Resolves when the table's index has been read, so that concurrent readers need not read it too. */
+  /** Index reads in flight, by table number. Concurrent readers wait for these instead of repeating them. */
   readonly #loading = new Map<number, Deferred<Buffer>>();
   readonly #scratch = Buffer.allocUnsafeSlow(32 * 1024);
   #indexBytes = 0;
