@@ -120,7 +120,12 @@ export class Lease {
     );
     for (const [grantor, keys] of inOrder) {
       if (grantor !== ring.self)
-        await this.#request(grantor, peerKinds.acquireLease, encodeLeaseRequest(this.id, keys));
+        await this.#request(
+          grantor,
+          keys,
+          peerKinds.acquireLease,
+          encodeLeaseRequest(this.id, keys),
+        );
       else {
         if (leadership.grantsLeases)
           this.#cleanups.push(await this.#locks.lock(distinctSlots(keys)));
@@ -143,7 +148,7 @@ export class Lease {
     }
     const requests = [...byGrantor].map(([grantor, keys]) => {
       const body = encodeLeaseExtension(this.id, keys, this.#terms.has(grantor));
-      return this.#request(grantor, peerKinds.extendLease, body);
+      return this.#request(grantor, keys, peerKinds.extendLease, body);
     });
     return (await Promise.allSettled(requests)).every(({ status }) => status === 'fulfilled');
   }
@@ -219,13 +224,18 @@ export class Lease {
     return byGrantor;
   }
 
-  async #request(grantor: number, kind: number, body: Buffer): Promise<void> {
+  async #request(
+    grantor: number,
+    keys: readonly RecordKey[],
+    kind: number,
+    body: Buffer,
+  ): Promise<void> {
     const { ring, transport, settings, system } = this.#deps;
     const askedAtMs = system.clock.monotonicMs();
     if (!this.#asked.has(grantor)) this.#asked.set(grantor, false);
     try {
       const call = transport.call(ring.idOf(grantor), kind, body, settings().timeoutMs);
-      const answer = this.#coordinators.watch(grantor, call);
+      const answer = this.#coordinators.watch(grantor, keys[0]?.slot ?? 0, call);
       const { waitedMs, extraMs, hasUnfencedWrites } = await answer.then(decodeLeaseResponse);
       this.hasUnfencedWrites ||= hasUnfencedWrites;
       if (this.#terms.has(grantor) || this.#users === 0) return;

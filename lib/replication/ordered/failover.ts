@@ -13,6 +13,7 @@ import { Deferred, noop } from '../../base/maybe-promise.ts';
 import { TransientMap } from '../../base/transient-map.ts';
 import { majorityOf } from '../../cluster/membership/paxos.ts';
 import type { PeerHealth } from '../../cluster/membership/peer-health.ts';
+import { failedPeerCall } from '../../cluster/transport/dialler.ts';
 import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import { PeerError } from '../../cluster/transport/transport.ts';
 import { callMember } from '../messaging/outbox.ts';
@@ -124,10 +125,11 @@ export class Failover implements Coordinators {
     return owners.find(relays) ?? coordinator;
   }
 
-  /** Returns a call that also fails when the member falls silent. */
-  watch(member: number, call: Deferred<Buffer>): Deferred<Buffer> {
-    // A silent member is chosen only as a last resort, so wait for the full timeout.
-    if (this.#deps.health.isSilent(member)) return call;
+  /** Returns a call that also fails when the member that was chosen for the slot is silent. */
+  watch(member: number, slot: number, call: Deferred<Buffer>): Deferred<Buffer> {
+    // It may have fallen silent since it was chosen. As a last resort, it gets the full timeout.
+    if (this.#deps.health.isSilent(member))
+      return this.coordinatorOf(slot) === member ? call : failedPeerCall('timeout');
     const watched = new Deferred<Buffer>();
     const forget = (): void => void this.#calls.delete(watched);
     this.#calls.set(watched, member);

@@ -26,8 +26,8 @@ export interface Coordinators {
   isResponsive(member: number): boolean;
   /** Reports a member that responds, but refuses to serve. */
   avoid(member: number): void;
-  /** Returns a call that also fails if the mode gives up on the member. */
-  watch(member: number, call: Deferred<Buffer>): Deferred<Buffer>;
+  /** Returns a call that also fails if the mode gives up on the member that it chose for the slot. */
+  watch(member: number, slot: number, call: Deferred<Buffer>): Deferred<Buffer>;
 }
 
 /** Relies on each coordinator until it steps down or is marked down. */
@@ -40,7 +40,7 @@ export function announcedCoordinators(ring: Pick<RingView, 'coordinatorOf'>): Co
     isInDoubt: () => false,
     isResponsive: () => true,
     avoid: noop,
-    watch: (_, call) => call,
+    watch: (_member, _slot, call) => call,
   };
 }
 

@@ -83,7 +83,7 @@ async function send(
   // Loading a large collection can take longer than one timeout.
   const call = callMember(deps, member, message, 3 * timeoutForSize(deps, body.length));
   const response = await request.coordinators
-    .watch(member, call)
+    .watch(member, first.recordKey.slot, call)
     .then((bytes) => pooledCopy(bytes));
   const outcomes = decodeLogOutcomes(response, () => leadership.heartbeat());
   for (const [at, log] of logs.entries()) {

@@ -52,7 +52,10 @@ export interface ForwarderDeps extends PeerCallDeps {
 const commandTimeouts = 4;
 
 /** The part of a request that receives its result. */
-type ResultReceiver = Pick<WriteRequest, 'isPending' | 'decodeResult' | 'succeed' | 'fail'>;
+type ResultReceiver = Pick<
+  WriteRequest,
+  'isPending' | 'slots' | 'decodeResult' | 'succeed' | 'fail'
+>;
 
 export class Forwarder {
   readonly #deps: ForwarderDeps;
@@ -85,6 +88,7 @@ export class Forwarder {
       { commands, timeoutMs: this.#commandTimeoutMs(), policy: defaultPolicy, traits: undefined },
       {
         isPending: true,
+        slots: [],
         decodeResult: (bytes) => result.resolve(bytes),
         succeed: noop,
         fail: (error) => result.reject(error),
@@ -222,12 +226,13 @@ class ForwardMessage implements OutboxMessage, RequestWait {
   }
 
   send(): void {
-    const { ring, transport } = this.#deps;
+    const { failover, ring, transport } = this.#deps;
     if (this.hasPlainSet) transport.refreshToken(ring.idOf(this.member), plainSetTokenAgeMs);
     const deliver = (reply: Buffer): void => this.#deliver(reply);
     const message = { kind: peerKinds.forward, body: this.body.finish(), onPart: deliver };
     const call = callMember(this.#deps, this.member, message, this.#timeoutMs);
-    (this.#isWatched ? this.#deps.failover.watch(this.member, call) : call).listen(
+    const slot = this.#receivers[0]?.slots[0] ?? 0;
+    (this.#isWatched ? failover.watch(this.member, slot, call) : call).listen(
       (reply) => {
         deliver(reply);
         this.#end(undefined);
