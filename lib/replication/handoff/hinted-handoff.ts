@@ -13,6 +13,7 @@
 
 import { mapKey } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
+import { noop } from '../../base/maybe-promise.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import { Worker } from '../../base/runtime/worker.ts';
 import { PeerError } from '../../cluster/transport/transport.ts';
@@ -35,6 +36,7 @@ interface HintedHandoffDeps extends PeerCallDeps {
 }
 
 const periodMs = 1000;
+const batchesPerSlice = 8;
 /** Interval between searches while stray hints remain undelivered. */
 const searchMs = 5000;
 
@@ -143,7 +145,7 @@ export class HintedHandoff {
       await background.slice();
       for await (const batches of readHintBatches(hints, target)) {
         if (worker.isStopped || this.#mayHaveStaleDisk()) return false;
-        const results = await Promise.all(batches.map(deliver));
+        const results = await this.#inSlices(batches, deliver);
         allDelivered &&= results.every((isDelivered) => isDelivered);
         await background.slice();
         if (worker.isStopped) return false;
@@ -156,6 +158,22 @@ export class HintedHandoff {
       system.log.verbose('hinted handoff postponed', fields);
     }
     return false;
+  }
+
+  /** Starts the deliveries a few at a time, because a whole step can delay clients on both nodes. */
+  async #inSlices(
+    batches: readonly HintBatch[],
+    deliver: (batch: HintBatch) => Promise<boolean>,
+  ): Promise<readonly boolean[]> {
+    const deliveries: Promise<boolean>[] = [];
+    for (const [at, batch] of batches.entries()) {
+      if (at > 0 && at % batchesPerSlice === 0) await this.#deps.background.slice();
+      const delivery = this.#mayHaveStaleDisk() ? Promise.resolve(false) : deliver(batch);
+      // A failure is reported once all deliveries have started.
+      delivery.catch(noop);
+      deliveries.push(delivery);
+    }
+    return Promise.all(deliveries);
   }
 
   /** Sends hints to their target. */

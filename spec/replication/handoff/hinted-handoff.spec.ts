@@ -65,6 +65,22 @@ describe('hinted handoff', () => {
     await harness.end();
   });
 
+  it('asks for admission after every few hints', async () => {
+    const harness = await ReplicationHarness.of(1, 'abc');
+    harness.down.add(nodeIdOf('b'));
+    const hinted = await storeHints(harness, 'a', 'b');
+    const { background, counts } = harness.node('a').deps;
+    harness.down.delete(nodeIdOf('b'));
+    const deliveredAtSlices = new Set<number>();
+    background.slice = async () => {
+      await new Promise<void>((resolve) => harness.time.timers().after(200, resolve));
+      deliveredAtSlices.add(counts.hintsDelivered);
+    };
+    await harness.until(() => counts.hintsDelivered === hinted.length);
+    expect([...deliveredAtSlices]).to.include.members([8, 16, 24]);
+    await harness.end();
+  });
+
   const changes: { readonly [event: string]: MembershipChange } = {
     'was removed': { kind: 'remove', id: nodeIdOf('b') },
     'has left': { kind: 'leave', id: nodeIdOf('b') },
