@@ -288,6 +288,42 @@ export const fencingMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'already-silent',
+    why: 'a call waits for a member that fell silent just before it was sent',
+    spec: 'spec/replication/ordered/failover.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/ordered/failover.ts',
+        find: 'this.coordinatorOf(slot) === member',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'rival-forgotten',
+    why: 'a returning node loses an election for each of its slots',
+    spec: 'spec/sim/returning-node.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/ordered/proposer.ts',
+        find: 'Math.max(this.#highestRival, promised)',
+        replace: '0',
+      },
+    ],
+  },
+  {
+    name: 'hints-not-awaited',
+    why: 'a restarted node coordinates while it is busy with hints',
+    spec: 'spec/sim/returning-node.spec.ts',
+    edits: [
+      {
+        file: 'lib/server/node/ring-components.ts',
+        find: ' || hintBacklogs.areAwaited',
+        replace: '',
+      },
+    ],
+  },
+  {
     name: 'transfer-fails-over',
     why: 'a transfer continues on a node that lacks its state',
     spec: 'spec/commands/dump/piecewise.spec.ts',

@@ -1,7 +1,7 @@
 /**
  * Decides whether this node should step down because other owners would coordinate its keys faster.
  * That is the case if it is starved of CPU (`StarvationDetector`), has high latency to all peers
- * (`remoteness.ts`) or is still loading data after startup (`catch-up.ts`).
+ * (`remoteness.ts`) or is still loading data after startup (`catch-up.ts`, `hint-backlogs.ts`).
  *
  * Only one member steps down at a time. Otherwise, if all were slow, the remaining members would
  * soon carry the entire load. A random delay determines which goes first.

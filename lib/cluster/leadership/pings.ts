@@ -17,7 +17,7 @@
  *   u8 1 if the sender may have lost records (quorum/damage-tracker.ts) |
  *   u8 1 if this process has wiped its disk (replication/handoff/node-rebuild.ts) |
  *   u8 1 if its disk is full (full-disks.ts) | client endpoint (model/ring/client-endpoint.ts) |
- *   u8 1 if it holds hints of sloppy writes
+ *   u8 1 if it holds hints of sloppy writes | u8 1 if it holds many hints (handoff/hint-backlogs.ts)
  *
  * There is one flush timestamp per database, so n is also the sender's number of databases.
  *
@@ -57,6 +57,7 @@ export interface PingsOptions {
   isDamaged(): boolean;
   isDiskFull?(): boolean;
   holdsSloppyWrites?(): boolean;
+  hasHintBacklog?(): boolean;
   /** Receives the capabilities, term and health flags from each ping. */
   onAnnouncement(member: number, report: PeerAnnouncement): void;
 }
@@ -67,6 +68,7 @@ export interface PeerAnnouncement {
   readonly capabilities: CapabilitySet;
   readonly isDiskFull?: true;
   readonly holdsSloppyWrites?: true;
+  readonly hasHintBacklog?: true;
   readonly term: Term;
   /** Round-trip time from the sender to its nearest member, if known. */
   readonly nearestMs: number | undefined;
@@ -119,6 +121,7 @@ export class Pings {
       options.isDamaged(),
       options.isDiskFull?.(),
       options.holdsSloppyWrites?.(),
+      options.hasHintBacklog?.(),
       options.endpoint(),
     ];
     const nowMs = this.#clock.monotonicMs();
@@ -171,6 +174,7 @@ export class Pings {
       .byte(this.#options.isDiskFull?.() === true ? 1 : 0)
       .bytes(endpoint)
       .byte(this.#options.holdsSloppyWrites?.() === true ? 1 : 0)
+      .byte(this.#options.hasHintBacklog?.() === true ? 1 : 0)
       .finish();
   }
 
@@ -198,6 +202,7 @@ export class Pings {
     const isDiskFull = reader.byte() === 1;
     const endpoint = readEndpoint(reader);
     const holdsSloppyWrites = !reader.isAtEnd && reader.byte() === 1;
+    const hasHintBacklog = !reader.isAtEnd && reader.byte() === 1;
     this.#options.onProgress(member, { disk, isWiped, progress, sentAfterMs });
     this.#options.databases.raiseTo(flushTimestamps.length);
     for (const [db, timestamp] of flushTimestamps.entries())
@@ -216,6 +221,7 @@ export class Pings {
       isDamaged,
       endpoint,
       ...(holdsSloppyWrites && { holdsSloppyWrites }),
+      ...(hasHintBacklog && { hasHintBacklog }),
       ...(isDiskFull && { isDiskFull }),
     });
   }

@@ -61,6 +61,11 @@ export class Proposer {
    */
   readonly #knownBallots = new Float64Array(slotCount);
   #floor = 0;
+  /**
+   * The highest ballot that has preempted this node on any slot. A node that has missed one election has
+   * probably missed many, so all its new ballots exceed this one.
+   */
+  #highestRival = 0;
   readonly #startedAtMs: number;
   /** The running recovery, which this node's elections must not preempt. */
   #recovery: { readonly slots: Set<number>; readonly done: Deferred<void> } | undefined;
@@ -199,7 +204,7 @@ export class Proposer {
   #newClaim(slots: readonly number[]): Claim {
     const ballots: number[] = [];
     for (const slot of slots) {
-      const ballot = this.highestBallot(slot) + 1;
+      const ballot = Math.max(this.highestBallot(slot), this.#highestRival) + 1;
       this.#knownBallots[slot] = ballot;
       ballots.push(ballot);
     }
@@ -261,6 +266,7 @@ export class Proposer {
     this.#floor = Math.max(this.#floor, result.floor);
     for (const [at, slot] of slots.entries()) {
       const promised = result.promised[at] ?? 0;
+      this.#highestRival = Math.max(this.#highestRival, promised);
       if (promised > this.highestBallot(slot)) this.#knownBallots[slot] = promised;
     }
   };

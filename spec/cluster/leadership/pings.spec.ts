@@ -50,6 +50,7 @@ describe('pings', () => {
       databases: { current: reported, raiseTo: () => undefined },
       endpoint: () => encodedEndpoint,
       holdsSloppyWrites: () => true,
+      hasHintBacklog: () => true,
       trackers: () => trackers,
       disk: () => ({ opened: 2 ** 40, synced: 7, isWiped }),
       onProgress: (member, sender) => received.push([member, sender]),
@@ -142,6 +143,7 @@ describe('pings', () => {
           isDamaged: true,
           endpoint,
           holdsSloppyWrites: true,
+          hasHintBacklog: true,
         },
       ],
     ]);
@@ -183,8 +185,8 @@ describe('pings', () => {
 
   it('rejects a truncated ping or an unknown version', () => {
     const body = pings(1).body();
-    // Version 0.2.0 omits the last byte.
-    for (let length = 0; length < body.length - 1; length += 1) {
+    // Version 0.2.0 omits the last two bytes.
+    for (let length = 0; length < body.length - 2; length += 1) {
       expect(() => pings(0).receive(1, body.subarray(0, length), 0), `${length}`).to.throw(
         CodecError,
       );

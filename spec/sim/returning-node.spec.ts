@@ -1,0 +1,54 @@
+import { expect } from 'chai';
+import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
+import type { Transport } from '../../lib/cluster/transport/transport.ts';
+import { hintsPerStep } from '../../lib/replication/handoff/hint-batches.ts';
+import { SimRing } from './sim-ring.ts';
+
+describe('a node that returns', () => {
+  const keys = Array.from({ length: 600 }, (_, at) => `key:${at}`);
+  let ring: SimRing;
+  const field = async (node: number, name: string) => Number((await ring.info(node)).get(name));
+
+  async function incrementAll(count: number, expected: number) {
+    for (const key of keys.slice(0, count))
+      expect(await ring.run(0, 'INCR', key)).to.equal(expected);
+  }
+
+  function onCall(node: number, watched: number, listener: () => void) {
+    const transport = ring.at(node).transport as Transport;
+    const call = transport.call.bind(transport);
+    transport.call = (peer, kind, ...rest) => {
+      if (kind === watched) listener();
+      return call(peer, kind, ...rest);
+    };
+  }
+
+  beforeEach(async () => {
+    ring = await new SimRing(1, { nodes: 3 }).bootstrap();
+    await ring.time.advance(2000);
+  });
+
+  it('wins its slots back without losing an election for each', async () => {
+    ring.pause(2);
+    await ring.time.advance(1500);
+    await incrementAll(150, 1);
+    ring.resume(2);
+    await ring.time.advance(3000);
+    await incrementAll(150, 2);
+    expect(await field(2, 'ordered_commits')).to.be.above(30);
+    expect(await field(2, 'elections_failed')).to.be.at.most(3);
+  });
+
+  it('coordinates after a restart once most of its hints have arrived', async () => {
+    await ring.time.run(ring.stop(2));
+    await incrementAll(keys.length, 1);
+    let sent = 0;
+    for (const node of [0, 1]) onCall(node, peerKinds.replicate, () => sent++);
+    await ring.time.run(ring.start(2));
+    for (let at = 0; (await field(2, 'ordered_commits')) === 0; at += 1) {
+      expect(at).to.be.below(2000);
+      await ring.run(0, 'INCR', `other:${at}`);
+    }
+    expect(sent).to.be.at.least(keys.length - 2 * hintsPerStep);
+  });
+});
