@@ -18,7 +18,10 @@ export class SloppyWatch {
       commit.call(this, executed);
       const { request, rows } = executed;
       if (rows.length === 0) return;
-      const names = request.recordKeys.map(({ key }) => key.toString());
+      // The resolution of provisional metadata declares no keys.
+      const recordKeys =
+        request.recordKeys.length > 0 ? request.recordKeys : rows.map(({ recordKey }) => recordKey);
+      const names = recordKeys.map(({ key }) => key.toString());
       const isAllowed =
         request.policy.sloppy !== 'nowhere' ||
         request.recordKeys.some((key) => request.ignoresValue(key)) ||
