@@ -33,6 +33,7 @@ import { isError, StoreError } from '../../../base/errors.ts';
 import { makeDirectories } from '../../../base/runtime/directories.ts';
 import type { Timer, Timers } from '../../../base/runtime/interfaces.ts';
 import type { DataFiles, LogFile } from '../storage.ts';
+import { AppendLatency } from './append-latency.ts';
 
 /** Syncs by file descriptor, because `FileHandle.sync` does not work under Yarn Plug'n'Play. */
 const syncFile = promisify(fsync);
@@ -136,12 +137,12 @@ export class GrowingFile {
 
 export class DiskFiles implements DataFiles {
   readonly #directory: string;
-  readonly #slowAppend: SlowAppendState;
+  readonly #appendLatency: AppendLatency;
 
   /** Unless `mayBlock`, the disk always counts as slow, so appends use the thread pool. */
   constructor(directory: string, { mayBlock = true } = {}) {
     this.#directory = directory;
-    this.#slowAppend = { lastMs: mayBlock ? Number.NEGATIVE_INFINITY : Number.POSITIVE_INFINITY };
+    this.#appendLatency = new AppendLatency(mayBlock);
   }
 
   read(name: string): Promise<Buffer | undefined> {
@@ -277,7 +278,7 @@ export class DiskFiles implements DataFiles {
   async create(name: string): Promise<LogFile> {
     try {
       const file = await open(join(this.#directory, name), 'w', 0o600);
-      return new DiskLogFile(file, this.#directory, this.#slowAppend);
+      return new DiskLogFile(file, this.#directory, this.#appendLatency);
     } catch (error) {
       throw toStoreError(error);
     }
@@ -292,23 +293,10 @@ function inodeReserveDirectory(path: string): string {
   return `${path}-files`;
 }
 
-/** Time of the last slow append, shared by all log files in a directory. */
-interface SlowAppendState {
-  lastMs: number;
-}
-
-/**
- * Appends are normally synchronous, as in Redis: on a fast disk, going through the thread pool
- * quadruples their latency. A slow disk would block the whole node, though, so appends use the
- * thread pool during an fsync and for a while after an append exceeds this threshold.
- */
-const slowMs = 50;
-const asyncFallbackMs = 10_000;
-
 class DiskLogFile implements LogFile {
   readonly #file: FileHandle;
   readonly #directory: string;
-  readonly #slowAppend: SlowAppendState;
+  readonly #appendLatency: AppendLatency;
   #isDirectorySynced = false;
   #syncs = 0;
   /**
@@ -317,15 +305,17 @@ class DiskLogFile implements LogFile {
    */
   #syncsDone = Promise.resolve();
 
-  constructor(file: FileHandle, directory: string, slowAppend: SlowAppendState) {
+  constructor(file: FileHandle, directory: string, appendLatency: AppendLatency) {
     this.#file = file;
     this.#directory = directory;
-    this.#slowAppend = slowAppend;
+    this.#appendLatency = appendLatency;
   }
 
   async append(bytes: Buffer): Promise<void> {
     const startMs = performance.now();
-    const useSyncWrite = this.#syncs === 0 && startMs - this.#slowAppend.lastMs > asyncFallbackMs;
+    // During an fsync, an append may have to wait for it.
+    const useSyncWrite = this.#syncs === 0 && this.#appendLatency.mayBlock(startMs);
+    const idleMs = useSyncWrite ? 0 : performance.nodeTiming.idleTime;
     try {
       for (let at = 0; at < bytes.length; ) {
         const left = bytes.length - at;
@@ -337,8 +327,8 @@ class DiskLogFile implements LogFile {
       throw toStoreError(error);
     }
     const endMs = performance.now();
-    if (endMs - startMs > slowMs)
-      this.#slowAppend.lastMs = Math.max(this.#slowAppend.lastMs, endMs);
+    const waitedMs = useSyncWrite ? endMs - startMs : performance.nodeTiming.idleTime - idleMs;
+    this.#appendLatency.record(waitedMs, endMs);
   }
 
   async sync(): Promise<void> {
