@@ -8,6 +8,7 @@ import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { Log } from '../../base/runtime/interfaces.ts';
 import { exclusiveListenOptions, ListenError } from '../../base/runtime/listening.ts';
 import { sharedReads, withSharedReads } from '../../base/runtime/shared-reads.ts';
+import { writeParts } from '../../base/runtime/socket-writes.ts';
 import type { Listener, Socket, SocketEvents, Sockets } from './sockets.ts';
 import type { PeerAddress } from './transport.ts';
 
@@ -105,12 +106,8 @@ class TcpSocket implements Socket {
     });
   }
 
-  /** Writes all parts with one system call. */
   write(parts: readonly Buffer[]): void {
-    const raw = this.#raw;
-    if (parts.length > 1) raw.cork();
-    for (const part of parts) raw.write(part);
-    if (parts.length > 1) raw.uncork();
+    writeParts(this.#raw, parts);
   }
 
   destroy(): void {

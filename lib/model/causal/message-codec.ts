@@ -7,7 +7,13 @@ import { type ByteReader, CodecError } from '../../base/byte-reader.ts';
 import type { ByteWriter } from '../../base/byte-writer.ts';
 import type { Record } from './record.ts';
 import { dotBytes, recordBytes, writeRecord } from './record-codec.ts';
-import { type Dot, isDot, makeVersionVector, type VersionVector } from './version-vector.ts';
+import {
+  type Dot,
+  emptyVersionVector,
+  isDot,
+  makeVersionVector,
+  type VersionVector,
+} from './version-vector.ts';
 
 export function addVersionVector(writer: ByteWriter, vv: VersionVector): ByteWriter {
   writer.varint(vv.length);
@@ -21,6 +27,7 @@ export function addVersionVector(writer: ByteWriter, vv: VersionVector): ByteWri
 export function readVersionVector(reader: ByteReader): VersionVector {
   const count = reader.varint();
   reader.ensureAvailable(count * dotBytes);
+  if (count === 0) return emptyVersionVector;
   if (count === 1) return [readDot(reader)];
   return makeVersionVector(Array.from({ length: count }, () => readDot(reader)));
 }

@@ -4,6 +4,7 @@
  */
 import type { Socket } from 'node:net';
 import { Deferred } from '../../base/maybe-promise.ts';
+import { writeParts } from '../../base/runtime/socket-writes.ts';
 import type { Session } from '../../commands/session/session.ts';
 import type { OutputLimit } from '../../commands/settings/settings.ts';
 import type { OutputPages } from '../../redis/resp/resp-writer.ts';
@@ -79,17 +80,11 @@ export class ClientOutput {
     return false;
   }
 
-  /** Uses one system call, whatever the number of chunks. */
   #write(): void {
-    const socket = this.#socket;
     const chunks = this.replies.take();
     if (this.replies.hasOverflowed) return;
-    if (chunks.length > 1) socket.cork();
-    for (const chunk of chunks) {
-      this.#registry.bytesWritten += chunk.length;
-      socket.write(chunk);
-    }
-    if (chunks.length > 1) socket.uncork();
+    for (const chunk of chunks) this.#registry.bytesWritten += chunk.length;
+    writeParts(this.#socket, chunks);
   }
 
   /**
