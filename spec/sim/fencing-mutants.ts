@@ -324,6 +324,18 @@ export const fencingMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'complete-after-step-down',
+    why: 'a coordinator trusts its own data although others have coordinated in its place',
+    spec: 'spec/sim/returning-node.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/ordered/consensus.ts',
+        find: 'deps.leadership.changes +',
+        replace: '',
+      },
+    ],
+  },
+  {
     name: 'transfer-fails-over',
     why: 'a transfer continues on a node that lacks its state',
     spec: 'spec/commands/dump/piecewise.spec.ts',

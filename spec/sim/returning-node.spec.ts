@@ -39,6 +39,23 @@ describe('a node that returns', () => {
     expect(await field(2, 'elections_failed')).to.be.at.most(3);
   });
 
+  it('checks its data in a new election after stepping down, even if no peer marked it down', async () => {
+    await incrementAll(12, 1);
+    await ring.time.advance(500);
+    const elections = await field(2, 'slot_elections');
+    await incrementAll(12, 2);
+    await ring.time.advance(500);
+    expect(await field(2, 'slot_elections')).to.equal(elections);
+    ring.pause(2);
+    await ring.time.advance(650);
+    ring.resume(2);
+    await ring.time.advance(2000);
+    await incrementAll(12, 3);
+    expect(await field(2, 'slot_elections'))
+      .to.equal(2 * elections)
+      .and.be.above(0);
+  });
+
   it('coordinates after a restart once most of its hints have arrived', async () => {
     await ring.time.run(ring.stop(2));
     await incrementAll(keys.length, 1);
