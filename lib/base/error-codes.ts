@@ -18,6 +18,10 @@ export type ErrorCode =
   | 'corrupt'
   /** The peer is overloaded or still starting. The request can be retried there. */
   | 'busy'
+  /** The peer has no handler for the message, because it is still starting or runs an older release. */
+  | 'no-handler'
+  /** The peer rejected a whole message, so the error is not the result of a command in it. */
+  | 'message-rejected'
   /** The request was routed with an outdated ring layout. */
   | 'stale-layout'
   /** A transaction was rolled back because of the keys or the resources that it used. */
@@ -40,6 +44,8 @@ export const peerErrorTexts = {
   notCoordinator: 'CLUSTERDOWN this node does not coordinate at the moment',
   needsDirectCommit: 'CLUSTERDOWN the request needs a direct commit',
   notMember: 'ERR you are no member of this ring',
+  /** The kind's number follows. */
+  noHandler: 'ERR unknown request kind',
   duplicateNode: 'TWIN another process runs under your id',
   staleDisk: 'OLDDISK your disk lacks what an earlier process of yours had synced',
   /** The end of the message when a transaction exceeds its time, memory or write limit. */
@@ -83,6 +89,7 @@ export function decodeErrorCode(text: string): ErrorCode {
   if (text === peerErrorTexts.notCoordinator) return 'not-coordinator';
   if (text === peerErrorTexts.needsDirectCommit) return 'needs-direct';
   if (text === peerErrorTexts.notMember) return 'not-member';
+  if (text.startsWith(peerErrorTexts.noHandler)) return 'no-handler';
   const code = defaultErrorCode(text);
   if (code !== 'generic') return code;
   if (/^ERR Library \S+ already exists$/.test(text)) return 'already-exists';

@@ -336,6 +336,18 @@ export const fencingMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'rejection-as-result',
+    why: 'a rejected retry reports an applied write as refused',
+    spec: 'spec/sim/rejected-retries.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/route/forwarder.ts',
+        find: 'isResultError(failure)',
+        replace: 'false',
+      },
+    ],
+  },
+  {
     name: 'transfer-fails-over',
     why: 'a transfer continues on a node that lacks its state',
     spec: 'spec/commands/dump/piecewise.spec.ts',

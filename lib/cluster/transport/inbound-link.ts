@@ -5,6 +5,7 @@
  */
 
 import { emptyBytes } from '../../base/bytes.ts';
+import { peerErrorTexts } from '../../base/error-codes.ts';
 import { runWithCallbacks } from '../../base/maybe-promise.ts';
 import { maxConcurrentRequests, maxRequestAgeMs, minTrafficGapMs } from './limits.ts';
 import {
@@ -138,7 +139,7 @@ export class InboundLink implements LinkOwner {
   #handle({ kind, requestId, body, token }: PeerMessage, ageMs: number): void {
     const handler = this.#deps.handlerOf(kind);
     if (handler === undefined) {
-      this.#refuse(requestId, `ERR unknown request kind ${kind}`);
+      this.#refuse(requestId, `${peerErrorTexts.noHandler} ${kind}`);
       return;
     }
     const from = this.#link?.peerId ?? '';

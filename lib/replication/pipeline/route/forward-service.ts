@@ -34,7 +34,7 @@ import {
   writeForwardedResult,
 } from '../requests/forward-messages.ts';
 import { KeyRequest } from '../requests/key-request.ts';
-import type { Submitter } from '../requests/write-request.ts';
+import { isResultError, type Submitter } from '../requests/write-request.ts';
 
 export interface ForwardServiceDeps {
   readonly forwardedTransactions: InFlight;
@@ -52,6 +52,8 @@ export type RunCommands = (
   deadlineMs?: number,
   policy?: QuorumPolicy,
 ) => MaybePromise<Buffer>;
+
+const rejectedRetryMessage = 'UNCERTAIN the next coordinator cannot run the request';
 
 export class ForwardService {
   readonly #deps: ForwardServiceDeps;
@@ -84,7 +86,9 @@ export class ForwardService {
           if (isPromise(result)) addListener(result, listener);
           else listener.onValue(result);
         } catch (error) {
-          listener.onError(error);
+          // The receipts have not been consulted yet, so this must not pass for the command's result.
+          const isInDoubt = (request.identity?.attempt ?? 0) > 0 && isResultError(error);
+          listener.onError(isInDoubt ? new RedisError(rejectedRetryMessage) : error);
         }
       }
       return forwardedTransactions.track(results.last);

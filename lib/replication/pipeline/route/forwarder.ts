@@ -38,7 +38,7 @@ import {
 } from '../requests/forward-messages.ts';
 import { KeyRequest } from '../requests/key-request.ts';
 import { TransactionRequest } from '../requests/transaction-request.ts';
-import type { RequestWait, WriteRequest } from '../requests/write-request.ts';
+import { isResultError, type RequestWait, type WriteRequest } from '../requests/write-request.ts';
 
 export interface ForwarderDeps extends PeerCallDeps {
   readonly counts: OperationCounts;
@@ -274,10 +274,20 @@ class ForwardMessage implements OutboxMessage, RequestWait {
     let failure: RedisError | undefined;
     for (const receiver of this.#receivers.splice(0)) {
       if (receiver === undefined) continue;
-      failure ??= this.#toClientError(error instanceof PeerError ? error : new PeerError('lost'));
+      failure ??= this.#toMessageError(error instanceof PeerError ? error : new PeerError('lost'));
       receiver.fail(failure);
     }
     this.#done.resolve();
+  }
+
+  /** A rejected message says nothing about earlier attempts of its requests (rule: receipts). */
+  #toMessageError(error: PeerError): RedisError {
+    const failure = this.#toClientError(error);
+    if (failure.code === 'no-handler') {
+      const name = this.#deps.ring.nameOf(this.member);
+      return new RedisError(`CLUSTERDOWN coordinator ${name} is starting`, 'busy');
+    }
+    return isResultError(failure) ? new RedisError(failure.message, 'message-rejected') : failure;
   }
 
   #toClientError(error: PeerError): RedisError {
