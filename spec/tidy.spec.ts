@@ -30,6 +30,7 @@ const allowedPackages: readonly (readonly [place: string, names: readonly string
   ['cluster/transport/tls-session.ts', ['node:stream', 'node:tls']],
   ['cluster/transport/tls-sockets.ts', ['node:tls']],
   ['base/runtime/shared-reads.ts', ['node:net']],
+  ['base/runtime/socket-writes.ts', ['node:fs', 'node:net']],
   ['cluster/transport/tcp-sockets.ts', ['node:dns', 'node:net']],
   ['server/monitoring/exposition.ts', ['prom-client']],
   ['server/monitoring/http-server.ts', ['node:events', 'node:fs', 'node:http', 'node:net']],

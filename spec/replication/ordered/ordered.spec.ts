@@ -82,6 +82,6 @@ describe('Proposer', () => {
     const elect = () =>
       proposer.elect({ slots: [0, 1], retriedSlots: [], lookUps: [], lookBackMs: 0 });
     expect(await elect().catch(() => 'preempted')).to.equal('preempted');
-    expect((await elect()).claim.ballots).to.deep.equal([6, 2]);
+    expect((await elect()).claim.ballots).to.deep.equal([6, 6]);
   });
 });

@@ -1,4 +1,6 @@
 import { once } from 'node:events';
+import fs from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
 import { createServer, type Socket, Socket as SocketClass } from 'node:net';
 import { expect } from 'chai';
 import { ClientSubscriptions } from '../../../lib/cluster/pubsub/channels.ts';
@@ -180,9 +182,18 @@ describe('RESP server', () => {
           return Reflect.apply(write, this, args);
         },
       );
+      // Small writes bypass the stream (socket-writes.ts).
+      const { writeSync } = fs;
+      fs.writeSync = (fd: number, ...args: unknown[]) => {
+        if (fd > 2 && fs.fstatSync(fd).isSocket()) count += 1;
+        return Reflect.apply(writeSync, fs, [fd, ...args]);
+      };
+      syncBuiltinESMExports();
       try {
         await work();
       } finally {
+        fs.writeSync = writeSync;
+        syncBuiltinESMExports();
         Reflect.set(SocketClass.prototype, '_writeGeneric', write);
       }
       return count;
