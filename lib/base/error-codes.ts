@@ -44,7 +44,7 @@ export const peerErrorTexts = {
   notCoordinator: 'CLUSTERDOWN this node does not coordinate at the moment',
   needsDirectCommit: 'CLUSTERDOWN the request needs a direct commit',
   notMember: 'ERR you are no member of this ring',
-  /** The kind's number follows. */
+  /** A prefix, which is followed by the number of the message kind. */
   noHandler: 'ERR unknown request kind',
   duplicateNode: 'TWIN another process runs under your id',
   staleDisk: 'OLDDISK your disk lacks what an earlier process of yours had synced',

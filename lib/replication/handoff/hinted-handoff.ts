@@ -169,7 +169,7 @@ export class HintedHandoff {
     for (const [at, batch] of batches.entries()) {
       if (at > 0 && at % batchesPerSlice === 0) await this.#deps.background.slice();
       const delivery = this.#mayHaveStaleDisk() ? Promise.resolve(false) : deliver(batch);
-      // A failure is reported once all deliveries have started.
+      // Prevents an unhandled rejection. `Promise.all` below still reports the error.
       delivery.catch(noop);
       deliveries.push(delivery);
     }

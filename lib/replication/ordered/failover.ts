@@ -127,7 +127,7 @@ export class Failover implements Coordinators {
 
   /** Returns a call that also fails when the member that was chosen for the slot is silent. */
   watch(member: number, slot: number, call: Deferred<Buffer>): Deferred<Buffer> {
-    // It may have fallen silent since it was chosen. As a last resort, it gets the full timeout.
+    // If the member is already silent, fail over now, unless no other owner can take the slot.
     if (this.#deps.health.isSilent(member))
       return this.coordinatorOf(slot) === member ? call : failedPeerCall('timeout');
     const watched = new Deferred<Buffer>();

@@ -26,7 +26,7 @@ export interface Coordinators {
   isResponsive(member: number): boolean;
   /** Reports a member that responds, but refuses to serve. */
   avoid(member: number): void;
-  /** Returns a call that also fails if the mode gives up on the member that it chose for the slot. */
+  /** Wraps a call so that it fails early if the slot fails over from `member` to another owner. */
   watch(member: number, slot: number, call: Deferred<Buffer>): Deferred<Buffer>;
 }
 

@@ -86,7 +86,7 @@ export class ForwardService {
           if (isPromise(result)) addListener(result, listener);
           else listener.onValue(result);
         } catch (error) {
-          // The receipts have not been consulted yet, so this must not pass for the command's result.
+          // A retry that fails before the receipt lookup may have committed on an earlier attempt.
           const isInDoubt = (request.identity?.attempt ?? 0) > 0 && isResultError(error);
           listener.onError(isInDoubt ? new RedisError(rejectedRetryMessage) : error);
         }

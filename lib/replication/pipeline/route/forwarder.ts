@@ -280,7 +280,10 @@ class ForwardMessage implements OutboxMessage, RequestWait {
     this.#done.resolve();
   }
 
-  /** A rejected message says nothing about earlier attempts of its requests (rule: receipts). */
+  /**
+   * Converts the failure of a whole message. It must not be reported as a command's result, because an
+   * earlier attempt may have committed (rule: receipts).
+   */
   #toMessageError(error: PeerError): RedisError {
     const failure = this.#toClientError(error);
     if (failure.code === 'no-handler') {
