@@ -318,8 +318,32 @@ export const fencingMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/server/node/ring-components.ts',
-        find: ' || hintBacklogs.areAwaited',
-        replace: '',
+        find: 'membersWithHintBacklog.has(member)',
+        replace: 'member < 0',
+      },
+    ],
+  },
+  {
+    name: 'hasty-return',
+    why: 'a node coordinates again while it still lags after a pause',
+    spec: 'spec/sim/returning-node.spec.ts',
+    edits: [
+      {
+        file: 'lib/cluster/leadership/fitness.ts',
+        find: 'this.#calmFromMs = nowMs + calmMs',
+        replace: 'this.#calmFromMs = nowMs',
+      },
+    ],
+  },
+  {
+    name: 'outage-as-latency',
+    why: 'a node that was cut off takes itself for remote and steps down',
+    spec: 'spec/sim/returning-node.spec.ts',
+    edits: [
+      {
+        file: 'lib/cluster/membership/peer-health.ts',
+        find: "peer.core.status === 'down' && peer.latencyMs !== undefined",
+        replace: 'false',
       },
     ],
   },

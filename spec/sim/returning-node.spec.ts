@@ -56,6 +56,64 @@ describe('a node that returns', () => {
       .and.be.above(0);
   });
 
+  describe('after a pause', () => {
+    const coordinates = async () => (await field(2, 'leadership_term')) % 2 === 1;
+
+    async function pause(ms: number, times = 1) {
+      for (let at = 0; at < times; at += 1) {
+        ring.pause(2);
+        await ring.time.advance(ms);
+        ring.resume(2);
+        await ring.time.advance(400);
+      }
+    }
+
+    it('coordinates at once in a ring that has never been used', async () => {
+      await pause(1500);
+      expect(await coordinates()).to.equal(true);
+    });
+
+    it('coordinates once it no longer lags', async () => {
+      await incrementAll(12, 1);
+      await pause(1500);
+      await pause(100, 6);
+      await incrementAll(12, 2);
+      expect(await coordinates()).to.equal(false);
+      await ring.time.advance(1000);
+      expect(await coordinates()).to.equal(true);
+    });
+
+    it('coordinates after ten seconds although it still lags', async () => {
+      await incrementAll(12, 1);
+      await pause(1500);
+      await pause(100, 18);
+      expect(await coordinates()).to.equal(false);
+      await pause(100, 3);
+      expect(await coordinates()).to.equal(true);
+    });
+
+    it('coordinates although it lags if another member fails', async () => {
+      await incrementAll(12, 1);
+      await pause(1500);
+      ring.crash(1, 'process');
+      await pause(100, 2);
+      expect(await coordinates()).to.equal(true);
+      await incrementAll(12, 2);
+    });
+  });
+
+  it('does not step down because its links have held up its pings', async () => {
+    const term = await field(2, 'leadership_term');
+    const { host } = ring.at(2);
+    for (const heldMs of [2400, 2600, 2800, 3000]) {
+      for (const other of [0, 1]) ring.network.hold(host, ring.at(other).host);
+      await ring.time.advance(heldMs);
+      for (const other of [0, 1]) ring.network.release(host, ring.at(other).host);
+      await ring.time.advance(2000);
+    }
+    expect(await field(2, 'leadership_term')).to.equal(term);
+  });
+
   it('coordinates after a restart once most of its hints have arrived', async () => {
     await ring.time.run(ring.stop(2));
     await incrementAll(keys.length, 1);

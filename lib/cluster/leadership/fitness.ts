@@ -1,7 +1,7 @@
 /**
  * Decides whether this node should step down because other owners would coordinate its keys faster.
  * That is the case if it is starved of CPU (`StarvationDetector`), has high latency to all peers
- * (`remoteness.ts`) or is still loading data after startup (`catch-up.ts`, `hint-backlogs.ts`).
+ * (`remoteness.ts`) or is still catching up after a start or a pause (rule: calm return).
  *
  * Only one member steps down at a time. Otherwise, if all were slow, the remaining members would
  * soon carry the entire load. A random delay determines which goes first.
@@ -14,16 +14,32 @@ export interface CoordinatorFitnessDeps {
   isRemote(): boolean;
   /** True if writes would have to wait for data that this node is still loading after startup. */
   isBehind(): boolean;
+  /** True if a member has many hints to deliver. */
+  awaitsHints(): boolean;
+  /** True if this process has served a client together with a peer. */
+  isInUse(): boolean;
   /** True if all other members are coordinating and can take over this node's keys. */
   isReplaceable(): boolean;
   countOthers(): number;
 }
 
+export const fitnessCheckMs = 50;
+/** A check that is this late shows that requests would queue here. */
+const lagMs = 30;
+/** A returning node waits until its checks have been on time for this long. */
+const calmMs = 1000;
+/** After this time, relieving the other owners matters more. */
+const maxReturnMs = 10_000;
+
 export class CoordinatorFitness {
   readonly #deps: CoordinatorFitnessDeps;
   readonly #starvation: StarvationDetector;
-  /** True if the node has not coordinated since startup because it is still catching up. */
+  /** True if the node has not coordinated since its return because it is still catching up. */
   #isCatchingUp = false;
+  #returnedAtMs = 0;
+  /** The first check counts as late, because a process that has just started is not calm yet. */
+  #checkedAtMs = Number.NEGATIVE_INFINITY;
+  #calmFromMs = Number.POSITIVE_INFINITY;
   /** Number of checks left before this slow node steps down. Undefined if it is not going to. */
   #checksLeft: number | undefined;
 
@@ -44,26 +60,37 @@ export class CoordinatorFitness {
   }
 
   /**
-   * Call before the first acquisition. Returns true if other members should keep coordinating until
+   * Call after a start or a step-down. Returns true if other members should keep coordinating until
    * this node is fit. A process that is busy starting often appears remote, and would otherwise
    * acquire leadership only to step down again.
    */
-  checkAtStartup(): boolean {
+  checkOnReturn(): boolean {
     if (!this.#deps.isReplaceable()) return false;
-    this.#isCatchingUp = this.#deps.isBehind();
+    this.#returnedAtMs = this.#deps.system.clock.monotonicMs();
+    this.#isCatchingUp = this.#isBusy(this.#returnedAtMs);
     if (this.#isSlow()) this.#checksLeft = 0;
     return this.shouldStepDown;
+  }
+
+  #isBusy(nowMs: number): boolean {
+    const deps = this.#deps;
+    if (deps.isBehind()) return true;
+    if (nowMs - this.#returnedAtMs >= maxReturnMs) return false;
+    return deps.awaitsHints() || (nowMs < this.#calmFromMs && deps.isInUse());
   }
 
   #isSlow(): boolean {
     return this.#deps.isRemote() || this.#starvation.isStarved || this.#isCatchingUp;
   }
 
-  /** Re-evaluates whether to step down. Call it periodically. */
+  /** Re-evaluates whether to step down. Call it every `fitnessCheckMs`. */
   check(): void {
     const { clock, random } = this.#deps.system;
-    this.#isCatchingUp &&= this.#deps.isBehind();
-    this.#starvation.check(clock.monotonicMs(), clock.cpuMs());
+    const nowMs = clock.monotonicMs();
+    if (nowMs - this.#checkedAtMs > fitnessCheckMs + lagMs) this.#calmFromMs = nowMs + calmMs;
+    this.#checkedAtMs = nowMs;
+    this.#isCatchingUp &&= this.#isBusy(nowMs);
+    this.#starvation.check(nowMs, clock.cpuMs());
     if (!this.#isSlow() || !this.#deps.isReplaceable()) this.#checksLeft = undefined;
     else if (this.#checksLeft === undefined) {
       this.#checksLeft = random.below(this.#deps.countOthers());

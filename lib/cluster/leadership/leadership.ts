@@ -34,7 +34,7 @@ import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import { maxBusyMs, minBusyMs } from '../transport/busy-periods.ts';
 import { peerKinds } from '../transport/peer-messages.ts';
 import type { PeerId } from '../transport/transport.ts';
-import { CoordinatorFitness, type CoordinatorFitnessDeps } from './fitness.ts';
+import { CoordinatorFitness, type CoordinatorFitnessDeps, fitnessCheckMs } from './fitness.ts';
 import type { InFlight } from './in-flight.ts';
 import {
   LeadershipAttempt,
@@ -60,7 +60,6 @@ export const maxReroutes = 5;
 
 /** A process pause longer than this fraction of `silenceMs` forces the node to step down. */
 const stallFraction = 0.75;
-const tickMs = 50;
 /** Time allowed for requests sent before a leadership change to arrive. */
 const strayRequestMs = 100;
 /** Interval between heartbeats during a long event-loop tick. */
@@ -78,7 +77,7 @@ const forwardedTimeoutMs = 500;
 
 export interface LeadershipDeps
   extends LeadershipAttemptDeps,
-    Pick<CoordinatorFitnessDeps, 'isRemote' | 'isBehind'> {
+    Pick<CoordinatorFitnessDeps, 'isRemote' | 'isBehind' | 'awaitsHints'> {
   /** How long a node may be unresponsive before its peers mark it down. */
   readonly silenceMs: number;
   /**
@@ -152,6 +151,8 @@ export class Leadership {
       system: deps.system,
       isRemote: () => deps.isRemote(),
       isBehind: () => deps.isBehind(),
+      awaitsHints: () => deps.awaitsHints(),
+      isInUse: () => deps.others().some((id) => deps.transport.traffic(id).foregroundCount > 0),
       isReplaceable: () => this.#isReplaceable(),
       countOthers: () => deps.others().length,
     });
@@ -286,13 +287,13 @@ export class Leadership {
   async start(): Promise<void> {
     const { system } = this.#deps;
     this.#ranAtMs = system.clock.monotonicMs();
-    this.#timer = system.timers.every(tickMs, () => {
+    this.#timer = system.timers.every(fitnessCheckMs, () => {
       this.#steps = 0;
       this.#fitness.check();
       this.#checkHealth();
       if (!this.#deps.mayServe()) this.#releaseWaiters();
     });
-    this.#dispatch(this.#fitness.checkAtStartup() ? 'startUnfit' : 'start');
+    this.#dispatch(this.#fitness.checkOnReturn() ? 'startUnfit' : 'start');
     await Promise.race([this.#started, this.#stopped]);
   }
 
@@ -374,7 +375,7 @@ export class Leadership {
 
   async #probeAtStartup(isCurrent: () => boolean): Promise<TaskResult> {
     await this.#probe(isCurrent);
-    return this.#fitness.checkAtStartup() ? 'failed' : 'done';
+    return this.#fitness.checkOnReturn() ? 'failed' : 'done';
   }
 
   async #probe(isCurrent: () => boolean): Promise<void> {
@@ -414,6 +415,7 @@ export class Leadership {
 
   async #rest(): Promise<TaskResult> {
     await this.#sleep(strayRequestMs);
+    if (this.#fitness.checkOnReturn()) return 'failed';
     // If only the link to a member is down, an attempt would queue writes until it timed out. The
     // node probes from standby instead (rule: probe before acquiring).
     const { isUp, others } = this.#deps;

@@ -352,6 +352,8 @@ export class PeerHealth {
   }
 
   #addRoundTrip(peer: Peer, sentAtMs: number): void {
+    // The first reply after an outage was held up by it, and would make this node seem remote.
+    if (peer.core.status === 'down' && peer.latencyMs !== undefined) return;
     const nowMs = this.#system.clock.monotonicMs();
     const ms = nowMs - sentAtMs;
     const share = (nowMs - peer.measuredAtMs) / smoothingMs;

@@ -32,7 +32,7 @@ import type { LayoutProgress, Topology } from '../../cluster/membership/topology
 import type { Transport } from '../../cluster/transport/transport.ts';
 import type { MerkleTrees } from '../../replication/antientropy/merkle-trees.ts';
 import type { ReplicationComponents } from '../../replication/frontend/components.ts';
-import { HintBacklogs, isHintBacklog } from '../../replication/handoff/hint-backlogs.ts';
+import { hintsPerStep } from '../../replication/handoff/hint-batches.ts';
 import { readStartupBatchNumber } from '../../replication/handoff/node-rebuild.ts';
 import { TimeoutQueue } from '../../replication/messaging/timeout-queue.ts';
 import type { OperationCounts } from '../../replication/operations/operation-counts.ts';
@@ -143,7 +143,7 @@ export async function createRingComponents(
   });
   late.ring = ring;
   const remoteness = new RemoteNodeDetector();
-  const hintBacklogs = new HintBacklogs(system.clock);
+  const membersWithHintBacklog = new Set<number>();
   const inFlight = new InFlight();
   const forwardedTransactions = new InFlight();
   const writes = new InFlight();
@@ -157,7 +157,8 @@ export async function createRingComponents(
   const leadership = createLeadership(deps, members, {
     ...{ terms, inFlight, forwardedTransactions },
     acceptsWrites: () => ring.acceptsWrites(ring.self) && !hooks.isClockSkewed(),
-    isBehind: () => !hooks.hasCaughtUp() || hintBacklogs.areAwaited,
+    isBehind: () => !hooks.hasCaughtUp(),
+    awaitsHints: () => ring.others.some((member) => membersWithHintBacklog.has(member)),
     // With W = 1, the coordinator's own acknowledgement suffices, so its distance from peers does
     // not matter.
     isRemote: () =>
@@ -183,13 +184,14 @@ export async function createRingComponents(
     nearestMs: () => membership.health.nearestMs,
     common: () => capabilities.common,
     holdsSloppyWrites: () => deps.hints.mayHoldPartial,
-    hasHintBacklog: () => isHintBacklog(deps.hints.pending),
+    hasHintBacklog: () => deps.hints.pending > hintsPerStep,
     isDamaged: () => damage.isPossible,
     isDiskFull: () => store.space.isFull,
     onAnnouncement: (member, ping) => {
       late.components?.fullDisks.setPeer(member, ping.isDiskFull === true);
       sloppyWrites.updateMember(member, ping.holdsSloppyWrites === true);
-      hintBacklogs.updateMember(member, ping.hasHintBacklog === true);
+      if (ping.hasHintBacklog) membersWithHintBacklog.add(member);
+      else membersWithHintBacklog.delete(member);
       damage.updateMember(member, ping.isDamaged);
       capabilities.update(member, ping.capabilities, ping.common);
       terms.update(member, ping.nonce, ping.term);
@@ -235,7 +237,13 @@ function createLeadership(
   { ring, membership }: Pick<RingComponents, 'ring' | 'membership'>,
   overrides: Pick<
     LeadershipDeps,
-    'terms' | 'inFlight' | 'forwardedTransactions' | 'acceptsWrites' | 'isRemote' | 'isBehind'
+    | 'terms'
+    | 'inFlight'
+    | 'forwardedTransactions'
+    | 'acceptsWrites'
+    | 'isRemote'
+    | 'isBehind'
+    | 'awaitsHints'
   >,
 ): Leadership {
   const { system, transport } = deps;

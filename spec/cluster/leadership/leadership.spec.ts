@@ -49,7 +49,11 @@ async function startMembers(
   const handlers = new Map<PeerId, Map<number, PeerRequestHandler>>();
   const transportOf = (
     from: PeerId,
-  ): Pick<Transport, 'call' | 'handle' | 'sendHeartbeat' | 'announceBusy' | 'busy'> => ({
+  ): Pick<
+    Transport,
+    'call' | 'handle' | 'sendHeartbeat' | 'announceBusy' | 'busy' | 'traffic'
+  > => ({
+    traffic: () => ({ receiveCount: 0, foregroundCount: 0, hasPendingCalls: false }),
     busy: new BusyPeriods(),
     announceBusy: () => undefined,
     sendHeartbeat: () => {
@@ -98,6 +102,7 @@ async function startMembers(
       isUp: (id) => id !== names[0] || scenario.disconnected !== name.charAt(0),
       isRemote: () => scenario.remote === name.charAt(0),
       isBehind: () => scenario.behind === name.charAt(0),
+      awaitsHints: () => false,
       nextChange: () => new Deferred(),
       sharesKeys: () => copies > 1,
       numberOf: (id) => names.indexOf(id),
