@@ -22,6 +22,8 @@ export type ErrorCode =
   | 'no-handler'
   /** The peer rejected a whole message, so the error is not the result of a command in it. */
   | 'message-rejected'
+  /** The peer has handled the message, but cannot send the reply. */
+  | 'reply-too-large'
   /** The request was routed with an outdated ring layout. */
   | 'stale-layout'
   /** A transaction was rolled back because of the keys or the resources that it used. */
@@ -46,6 +48,7 @@ export const peerErrorTexts = {
   notMember: 'ERR you are no member of this ring',
   /** A prefix, which is followed by the number of the message kind. */
   noHandler: 'ERR unknown request kind',
+  replyTooLarge: 'ERR the reply exceeds the maximum frame size',
   duplicateNode: 'TWIN another process runs under your id',
   staleDisk: 'OLDDISK your disk lacks what an earlier process of yours had synced',
   /** The end of the message when a transaction exceeds its time, memory or write limit. */
@@ -89,6 +92,7 @@ export function decodeErrorCode(text: string): ErrorCode {
   if (text === peerErrorTexts.notCoordinator) return 'not-coordinator';
   if (text === peerErrorTexts.needsDirectCommit) return 'needs-direct';
   if (text === peerErrorTexts.notMember) return 'not-member';
+  if (text === peerErrorTexts.replyTooLarge) return 'reply-too-large';
   if (text.startsWith(peerErrorTexts.noHandler)) return 'no-handler';
   const code = defaultErrorCode(text);
   if (code !== 'generic') return code;

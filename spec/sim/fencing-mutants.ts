@@ -348,6 +348,30 @@ export const fencingMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'oversized-reply-as-refusal',
+    why: 'a committed write gets ERR because its reply is too large to send',
+    spec: 'spec/sim/rejected-retries.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/route/forwarder.ts',
+        find: 'isReplyTooLarge && !receiver.isReadOnly',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'refused-set-retry',
+    why: 'a plain SET is reported as refused although its first attempt was applied',
+    spec: 'spec/sim/rejected-retries.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/modes/ordered-mode.ts',
+        find: 'isResultError(error) && !mayGoUnfenced(this.#deps, request)',
+        replace: 'isResultError(error)',
+      },
+    ],
+  },
+  {
     name: 'complete-after-step-down',
     why: 'a coordinator trusts its own data although others have coordinated in its place',
     spec: 'spec/sim/returning-node.spec.ts',

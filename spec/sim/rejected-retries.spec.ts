@@ -1,8 +1,11 @@
 import { expect } from 'chai';
-import type { Deferred } from '../../lib/base/maybe-promise.ts';
+import { ByteWriter } from '../../lib/base/byte-writer.ts';
+import { Deferred } from '../../lib/base/maybe-promise.ts';
 import { failedPeerCall } from '../../lib/cluster/transport/dialler.ts';
 import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import type { Transport } from '../../lib/cluster/transport/transport.ts';
+import { outOfMemoryError } from '../../lib/commands/protocol/errors.ts';
+import { writeForwardedResult } from '../../lib/replication/pipeline/requests/forward-messages.ts';
 import { SimRing } from './sim-ring.ts';
 
 describe('a node that has lost the reply to a forwarded write', () => {
@@ -38,6 +41,21 @@ describe('a node that has lost the reply to a forwarded write', () => {
     });
   }
 
+  it('does not refuse a plain SET whose retry fails, because it left no receipt', async () => {
+    const fail: Retry = () => {
+      const writer = new ByteWriter(64);
+      writeForwardedResult(writer, {
+        index: 0,
+        isError: true,
+        bytes: Buffer.from(outOfMemoryError),
+      });
+      const reply = new Deferred<Buffer>();
+      reply.resolve(writer.finish());
+      return reply;
+    };
+    expect(await run(['SET', 'k', 'v'], ['GET', 'k'], fail)).to.deep.equal(['-UNCERTAIN', 'v']);
+  });
+
   it('asks another owner if the next one does not know the command', async () => {
     const rename: Retry = (body, send) => {
       const text = body.toString('latin1');
@@ -45,5 +63,40 @@ describe('a node that has lost the reply to a forwarded write', () => {
       return send(Buffer.from(text.replace('RPUSH', 'XPUSH'), 'latin1'));
     };
     expect(await run(['RPUSH', 'k', 'a'], ['LLEN', 'k'], rename)).to.deep.equal(['1', '1']);
+  });
+});
+
+describe('a forwarded reply that exceeds the maximum frame size', () => {
+  const fields = [...'abcdef'];
+  let ring: SimRing;
+  let client: number;
+
+  beforeEach(async () => {
+    ring = await new SimRing(1, { nodes: 3, maxFrameBytes: 2_000_000 }).bootstrap();
+    await ring.time.advance(3000);
+    const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', 'k')) as string[];
+    client = Number(owners[2]?.slice(1)) - 1;
+    for (const field of fields) await ring.run(client, 'HSET', 'k', field, field.repeat(400_000));
+  });
+
+  it('does not make the writes of its message look refused', async () => {
+    const session = ring.session(client);
+    for (const words of [['MULTI'], ['HINCRBY', 'k', 'n', '1'], ['HMGET', 'k', ...fields]])
+      await ring.time.run(ring.begin(client, session, ...words));
+    const [large, small] = await ring.time.run(
+      Promise.all([
+        ring.begin(client, session, 'EXEC'),
+        ring.begin(client, ring.session(client), 'HINCRBY', 'k', 'other', '5'),
+      ]),
+    );
+    expect(`${large}`).to.match(/^-UNCERTAIN/);
+    expect(small).to.equal(5);
+    expect(await ring.run(client, 'HMGET', 'k', 'n', 'other')).to.deep.equal(['1', '5']);
+  });
+
+  it('fails a read with a plain error', async () => {
+    expect(await ring.run(client, 'HMGET', 'k', ...fields)).to.equal(
+      '-ERR the reply exceeds the maximum frame size',
+    );
   });
 });

@@ -32,6 +32,7 @@ export interface SimRingOptions
   readonly offsetsMs?: readonly number[];
   readonly drifts?: readonly number[];
   readonly network?: SimNetworkOptions;
+  readonly maxFrameBytes?: number;
   /**
    * Returns the release that a machine runs at its next start, or undefined for the current build.
    */
@@ -392,7 +393,7 @@ export class SimRing {
       secret: 'sim',
       binds: [host],
       port: peerPort,
-      maxFrameBytes,
+      maxFrameBytes: this.#options.maxFrameBytes ?? maxFrameBytes,
     });
     const random = this.time.stream(`chaos ${host} ${this.time.nowMs}`);
     return new ChaosTransport(inner, system, random, {

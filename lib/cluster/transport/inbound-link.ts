@@ -169,7 +169,7 @@ export class InboundLink implements LinkOwner {
   #ok(requestId: number, body: Buffer, kind: number = replyKinds.ok): void {
     if (body.length + frameHeaderBytes <= this.#deps.context.maxFrameBytes) {
       this.#sendReply(kind, requestId, body);
-    } else this.#refuse(requestId, 'ERR the reply exceeds the maximum frame size');
+    } else this.#refuse(requestId, peerErrorTexts.replyTooLarge);
   }
 
   #refuse(requestId: number, text: string): void {

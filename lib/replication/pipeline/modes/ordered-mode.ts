@@ -198,9 +198,13 @@ export class OrderedMode extends RingMode {
     return consensus.hasQuorum(slots, w ?? settings().quorum(recordKeys[0]?.db ?? 0).w);
   }
 
-  /** A request executes only if no earlier attempt was committed, so its own error is its result. */
+  /**
+   * A request executes only if no earlier attempt was committed, so its own error is its result. A plain
+   * SET is the exception, because it may have left no receipt.
+   */
   override errorToReport(request: WriteRequest, error: unknown): unknown {
-    return isResultError(error) ? error : super.errorToReport(request, error);
+    const isCertain = isResultError(error) && !mayGoUnfenced(this.#deps, request);
+    return isCertain ? error : super.errorToReport(request, error);
   }
 
   /** A proposal may lose, and its requests then execute again. */

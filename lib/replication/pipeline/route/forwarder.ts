@@ -54,7 +54,7 @@ const commandTimeouts = 4;
 /** The part of a request that receives its result. */
 type ResultReceiver = Pick<
   WriteRequest,
-  'isPending' | 'slots' | 'decodeResult' | 'succeed' | 'fail'
+  'isPending' | 'isReadOnly' | 'slots' | 'decodeResult' | 'succeed' | 'fail'
 >;
 
 export class Forwarder {
@@ -88,6 +88,7 @@ export class Forwarder {
       { commands, timeoutMs: this.#commandTimeoutMs(), policy: defaultPolicy, traits: undefined },
       {
         isPending: true,
+        isReadOnly: false,
         slots: [],
         decodeResult: (bytes) => result.resolve(bytes),
         succeed: noop,
@@ -275,7 +276,8 @@ class ForwardMessage implements OutboxMessage, RequestWait {
     for (const receiver of this.#receivers.splice(0)) {
       if (receiver === undefined) continue;
       failure ??= this.#toMessageError(error instanceof PeerError ? error : new PeerError('lost'));
-      receiver.fail(failure);
+      const isReplyTooLarge = failure.code === 'reply-too-large';
+      receiver.fail(isReplyTooLarge && !receiver.isReadOnly ? lostReplyError() : failure);
     }
     this.#done.resolve();
   }
@@ -304,6 +306,12 @@ class ForwardMessage implements OutboxMessage, RequestWait {
       ? new RedisError(`UNCERTAIN disk failure on ${name}; the write may have been applied`)
       : new RedisError(`CLUSTERDOWN storage error on coordinator ${name}: ${cause.code}`);
   }
+}
+
+function lostReplyError(): RedisError {
+  return new RedisError(
+    'UNCERTAIN a reply exceeds the maximum frame size; the write may have been applied',
+  );
 }
 
 function unreadableReplyError({ message }: CodecError): RedisError {
