@@ -2,8 +2,11 @@
  * Measures the latency of an open-loop mix while one server fails: on a ring in strict and in
  * default mode, and on Redis with two replicas and three Sentinels.
  *
- *   npm run bench:failover -- [--rate n] [--nodes n] [--report] [strict | default | sentinel ...]
+ *   npm run bench:failover -- [--rate n] [--nodes n] [--warm-up n] [--report]
+ *                             [strict | default | sentinel ...]
  *
+ * --warm-up first sends n requests at full speed. Without it, the faults hit processes that are
+ * still compiling their code.
  * --report writes bench/results/failover.md and its chart.
  */
 
@@ -22,10 +25,13 @@ const { values, positionals } = parseOptions(
     nodes: { type: 'string', default: '5' },
     rate: { type: 'string', default: '500' },
     report: { type: 'boolean', default: false },
+    'warm-up': { type: 'string', default: '0' },
   },
   true,
 );
-const [warmUpMs, faultMs, periodMs, bucketMs] = [10_000, 4000, 12_000, 250];
+const [leadInMs, faultMs, periodMs, bucketMs] = [10_000, 4000, 12_000, 250];
+/** The time before the first fault whose latency is reported. It shows an overloaded machine. */
+const controlMs = 5000;
 const keys = 200;
 const script = "return redis.call('INCR', KEYS[1])";
 
@@ -49,18 +55,28 @@ function commandAt(index: number): readonly [string, ...string[]] {
   return commands[index % commands.length] ?? commands[0];
 }
 
+async function warmUp(clients: FailoverTarget['clients']): Promise<void> {
+  let sent = 0;
+  await Promise.all(
+    clients.map(async (client) => {
+      while (sent < Number(values['warm-up'])) await client.call(...commandAt(sent++));
+    }),
+  );
+}
+
 async function measure({ clients, inject }: FailoverTarget): Promise<readonly Sample[]> {
+  await warmUp(clients);
   const samples: Sample[] = [];
   const stream: RequestStream = new RequestStream(Number(values.rate), async (index, dueMs) => {
     const reply = clients[Math.floor(Math.random() * clients.length)]?.call(...commandAt(index));
     const [{ status }] = await Promise.allSettled([reply]);
     samples.push({
-      atMs: dueMs - warmUpMs,
+      atMs: dueMs - leadInMs,
       ms: stream.nowMs - dueMs,
       hasFailed: status === 'rejected',
     });
   });
-  const reach = (ms: number): Promise<void> => sleep(Math.max(0, warmUpMs + ms - stream.nowMs));
+  const reach = (ms: number): Promise<void> => sleep(Math.max(0, leadInMs + ms - stream.nowMs));
   try {
     for (const [at, fault] of faultNames.entries()) {
       await reach(at * periodMs);
@@ -89,15 +105,18 @@ function summarize(
 }
 
 const rows = [
-  `| Target | ${faultNames.join(' | ')} |`,
-  `| --- |${' --- |'.repeat(faultNames.length)}`,
+  `| Target | no fault | ${faultNames.join(' | ')} |`,
+  `| --- |${' --- |'.repeat(faultNames.length + 1)}`,
 ];
 const series: Series[] = [];
 for (const name of positionals.length > 0 ? positionals : ['strict', 'default', 'sentinel']) {
   const target = await startFailoverTarget(name, Number(values.nodes));
   const samples = await measure(target).finally(target.close);
   // Each window starts early, to include the requests that were in flight.
-  const cells = faultNames.map((_, at) => summarize(samples, at * periodMs - bucketMs, periodMs));
+  const cells = [
+    summarize(samples, -controlMs - bucketMs, controlMs),
+    ...faultNames.map((_, at) => summarize(samples, at * periodMs - bucketMs, periodMs)),
+  ];
   rows.push(
     `| ${name} | ${cells.map(({ p999, errors }) => `${Math.round(p999)} ms, ${errors} errors`).join(' | ')} |`,
   );
@@ -115,7 +134,7 @@ if (values.report) {
     to: (at * periodMs + faultMs) / 1000,
   }));
   const panels = [{ y: { label: 'Slowest request (ms)', isLog: true }, series }];
-  const method = `\`npm run bench:failover\` on ${values.nodes} nodes at ${values.rate} requests per second. Each cell gives the p99.9 over ${periodMs / 1000} s, which start with a fault of ${faultMs / 1000} s.`;
+  const method = `\`npm run bench:failover\` on ${values.nodes} nodes at ${values.rate} requests per second, after ${values['warm-up']} requests at full speed. Each cell gives the p99.9 over ${periodMs / 1000} s, which start with a fault of ${faultMs / 1000} s. The first column covers the ${controlMs / 1000} s before the first fault.`;
   writeFileSync(
     join(root, 'bench/results/failover.svg'),
     renderChartSvg({ title, x: { label: 'Seconds' }, panels, marks }),
