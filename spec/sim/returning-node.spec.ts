@@ -102,16 +102,15 @@ describe('a node that returns', () => {
     });
   });
 
-  it('does not step down because its links have held up its pings', async () => {
-    const term = await field(2, 'leadership_term');
-    const { host } = ring.at(2);
-    for (const heldMs of [2400, 2600, 2800, 3000]) {
-      for (const other of [0, 1]) ring.network.hold(host, ring.at(other).host);
-      await ring.time.advance(heldMs);
-      for (const other of [0, 1]) ring.network.release(host, ring.at(other).host);
-      await ring.time.advance(2000);
-    }
-    expect(await field(2, 'leadership_term')).to.equal(term);
+  it('does not coordinate while its hints are delayed, although it does not lag', async () => {
+    await ring.time.run(ring.stop(2));
+    await incrementAll(keys.length, 1);
+    ring.droppedKinds.add(peerKinds.replicate);
+    await ring.time.run(ring.start(2));
+    await ring.time.advance(3000);
+    expect((await field(2, 'leadership_term')) % 2).to.equal(0);
+    await ring.time.advance(8000);
+    expect((await field(2, 'leadership_term')) % 2).to.equal(1);
   });
 
   it('coordinates after a restart once most of its hints have arrived', async () => {

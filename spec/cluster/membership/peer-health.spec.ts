@@ -182,6 +182,19 @@ describe('PeerHealth', () => {
     expect(at(0).health.latencyMs(1)).to.be.within(0.01, 50);
   });
 
+  it('does not count an outage as latency', async () => {
+    const { health } = at(0);
+    network.hold('a', 'c');
+    await time.advance(1700);
+    const before = health.latencyMs(2);
+    const onReturn: number[] = [];
+    health.onUp((member) => onReturn.push(health.latencyMs(member)));
+    network.release('a', 'c');
+    await time.advance(2500);
+    expect(onReturn).to.have.length(1);
+    expect(onReturn[0]).to.be.below(before + 20);
+  });
+
   it('suspects a paused peer in 400 ms, marks it down in 1.1 s and up when it resumes', async () => {
     network.pause('c');
     await time.advance(400);
