@@ -30,7 +30,7 @@ const { values, positionals } = parseOptions(
   true,
 );
 const [leadInMs, faultMs, periodMs, bucketMs] = [10_000, 4000, 12_000, 250];
-/** The time before the first fault whose latency is reported. It shows an overloaded machine. */
+/** Length of the baseline window before the first fault. High latency there indicates overload. */
 const controlMs = 5000;
 const keys = 200;
 const script = "return redis.call('INCR', KEYS[1])";

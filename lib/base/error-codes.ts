@@ -22,7 +22,7 @@ export type ErrorCode =
   | 'no-handler'
   /** The peer rejected a whole message, so the error is not the result of a command in it. */
   | 'message-rejected'
-  /** The peer has handled the message, but cannot send the reply. */
+  /** The reply exceeds the maximum frame size. The request ran, so its writes may be committed. */
   | 'reply-too-large'
   /** The request was routed with an outdated ring layout. */
   | 'stale-layout'

@@ -330,15 +330,15 @@ export const fencingMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/cluster/leadership/fitness.ts',
-        find: 'this.#calmFromMs = nowMs + calmMs',
-        replace: 'this.#calmFromMs = nowMs',
+        find: 'this.#lagFreeAtMs = nowMs + lagFreeMs',
+        replace: 'this.#lagFreeAtMs = nowMs',
       },
     ],
   },
   {
     name: 'outage-as-latency',
     why: 'a node that was cut off takes itself for remote and steps down',
-    spec: 'spec/sim/returning-node.spec.ts',
+    spec: 'spec/cluster/membership/peer-health.spec.ts',
     edits: [
       {
         file: 'lib/cluster/membership/peer-health.ts',

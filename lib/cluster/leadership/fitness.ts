@@ -1,7 +1,7 @@
 /**
  * Decides whether this node should step down because other owners would coordinate its keys faster.
  * That is the case if it is starved of CPU (`StarvationDetector`), has high latency to all peers
- * (`remoteness.ts`) or is still catching up after a start or a pause (rule: calm return).
+ * (`remoteness.ts`) or is still catching up after a start or a pause (rule: catch up before coordinating).
  *
  * Only one member steps down at a time. Otherwise, if all were slow, the remaining members would
  * soon carry the entire load. A random delay determines which goes first.
@@ -14,9 +14,9 @@ export interface CoordinatorFitnessDeps {
   isRemote(): boolean;
   /** True if writes would have to wait for data that this node is still loading after startup. */
   isBehind(): boolean;
-  /** True if a member has many hints to deliver. */
+  /** True if any peer reports a hinted handoff backlog. */
   awaitsHints(): boolean;
-  /** True if this process has served a client together with a peer. */
+  /** True if this process has sent or received a peer request on behalf of a client. */
   isInUse(): boolean;
   /** True if all other members are coordinating and can take over this node's keys. */
   isReplaceable(): boolean;
@@ -24,22 +24,22 @@ export interface CoordinatorFitnessDeps {
 }
 
 export const fitnessCheckMs = 50;
-/** A check that is this late shows that requests would queue here. */
+/** The event loop counts as lagging if the periodic check is delayed by more than this. */
 const lagMs = 30;
-/** A returning node waits until its checks have been on time for this long. */
-const calmMs = 1000;
-/** After this time, relieving the other owners matters more. */
-const maxReturnMs = 10_000;
+/** Time without event loop lag that is required before a node resumes coordinating. */
+const lagFreeMs = 1000;
+/** Limits the wait for hints and for lag to end, during which other owners carry this node's load. */
+const maxCatchUpMs = 10_000;
 
 export class CoordinatorFitness {
   readonly #deps: CoordinatorFitnessDeps;
   readonly #starvation: StarvationDetector;
-  /** True if the node has not coordinated since its return because it is still catching up. */
+  /** True if the node is still catching up after a start or a step-down. */
   #isCatchingUp = false;
   #returnedAtMs = 0;
-  /** The first check counts as late, because a process that has just started is not calm yet. */
+  /** The initial value makes the first check register lag, so a new process waits `lagFreeMs` too. */
   #checkedAtMs = Number.NEGATIVE_INFINITY;
-  #calmFromMs = Number.POSITIVE_INFINITY;
+  #lagFreeAtMs = Number.POSITIVE_INFINITY;
   /** Number of checks left before this slow node steps down. Undefined if it is not going to. */
   #checksLeft: number | undefined;
 
@@ -75,8 +75,8 @@ export class CoordinatorFitness {
   #isBusy(nowMs: number): boolean {
     const deps = this.#deps;
     if (deps.isBehind()) return true;
-    if (nowMs - this.#returnedAtMs >= maxReturnMs) return false;
-    return deps.awaitsHints() || (nowMs < this.#calmFromMs && deps.isInUse());
+    if (nowMs - this.#returnedAtMs >= maxCatchUpMs) return false;
+    return deps.awaitsHints() || (nowMs < this.#lagFreeAtMs && deps.isInUse());
   }
 
   #isSlow(): boolean {
@@ -87,7 +87,7 @@ export class CoordinatorFitness {
   check(): void {
     const { clock, random } = this.#deps.system;
     const nowMs = clock.monotonicMs();
-    if (nowMs - this.#checkedAtMs > fitnessCheckMs + lagMs) this.#calmFromMs = nowMs + calmMs;
+    if (nowMs - this.#checkedAtMs > fitnessCheckMs + lagMs) this.#lagFreeAtMs = nowMs + lagFreeMs;
     this.#checkedAtMs = nowMs;
     this.#isCatchingUp &&= this.#isBusy(nowMs);
     this.#starvation.check(nowMs, clock.cpuMs());

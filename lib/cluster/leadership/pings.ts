@@ -17,7 +17,7 @@
  *   u8 1 if the sender may have lost records (quorum/damage-tracker.ts) |
  *   u8 1 if this process has wiped its disk (replication/handoff/node-rebuild.ts) |
  *   u8 1 if its disk is full (full-disks.ts) | client endpoint (model/ring/client-endpoint.ts) |
- *   u8 1 if it holds hints of sloppy writes | u8 1 if it holds many hints (rule: calm return)
+ *   u8 1 if it holds hints of sloppy writes | u8 1 if it holds many hints (rule: catch up before coordinating)
  *
  * There is one flush timestamp per database, so n is also the sender's number of databases.
  *

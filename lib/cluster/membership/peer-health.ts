@@ -352,7 +352,8 @@ export class PeerHealth {
   }
 
   #addRoundTrip(peer: Peer, sentAtMs: number): void {
-    // The first reply after an outage was held up by it, and would make this node seem remote.
+    // Skip the first sample after an outage. It can include part of the outage, and the inflated
+    // latency would make this node step down (leadership/remoteness.ts).
     if (peer.core.status === 'down' && peer.latencyMs !== undefined) return;
     const nowMs = this.#system.clock.monotonicMs();
     const ms = nowMs - sentAtMs;
