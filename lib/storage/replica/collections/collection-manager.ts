@@ -272,16 +272,15 @@ export class CollectionManager {
     this.#trim();
   }
 
-  /** Applies a new row for a key that is or was a collection. */
+  /** Applies a key's new row to its cached or loading elements. */
   metaChanged(meta: RecordKey, row: Buffer | undefined): void {
-    const { id, db } = meta;
-    this.#loaders.get(id)?.metaChanged(row);
+    if (this.#loaders.size > 0) this.#loaders.get(meta.id)?.metaChanged(row);
     const entry = this.#cache.get(meta);
     if (entry === undefined) return;
     const { collection } = entry;
     const next =
       row === undefined
-        ? collection.afterFlush(this.#options.flushed().of(db), true)
+        ? collection.afterFlush(this.#options.flushed().of(meta.db), true)
         : collection.applyMetaRow(row) && collection;
     if (!next) this.#cache.drop(meta);
     else {

@@ -302,9 +302,9 @@ export class ElementTracker {
     // Log string writes too, since one may replace a collection that this node never received.
     if (!this.changeLog.isIdle) this.changeLog.changed(recordKey.id, this.#source);
     if (this.collections.isIdle) return;
-    // Deletes always apply: one may end a newer generation of the collection that this node never
-    // saw created.
-    if (hadElements || hasElements || isDeleted(row)) this.collections.metaChanged(recordKey, row);
+    // Strings and tombstones apply too: one may end a collection of which this node has received only
+    // elements.
+    if (hadElements || row !== undefined) this.collections.metaChanged(recordKey, row);
   }
 }
 
@@ -319,8 +319,4 @@ function hasNewSnapshot(previous: Buffer | undefined, row: Buffer): boolean {
   return (
     previous === undefined || compareVersions(activeSnapshotsInRow(previous), snapshots) !== 'equal'
   );
-}
-
-function isDeleted(row: Buffer | undefined): boolean {
-  return row !== undefined && readRecordStatus(row).state === 'deleted';
 }
