@@ -6,9 +6,9 @@
  *
  *   load-bearing   Counted toward W, so an acknowledged write depends on it. It keeps this
  *                  status through merges and is removed only after delivery.
- *   courtesy       Did not count toward W. These are the first to be rejected.
- *   partial        Like load-bearing, but from a sloppy write that may not have seen the key. It
- *                  does not count toward R, unless it is merged with a hint that does.
+ *   courtesy       Counts toward neither W nor R. These are the first to be rejected.
+ *   partial        Like load-bearing, but does not count toward R unless it is merged with a hint
+ *                  that does. Usually from a sloppy write that may not have seen the key.
  */
 
 import { emptyBytes, ownedCopy } from '../../base/bytes.ts';
@@ -154,7 +154,7 @@ export class HintStore {
 
   /**
    * Returns a merged copy of the key's hints for `targets`, without flushed siblings. Returns
-   * undefined if there are none, or only partial ones.
+   * undefined unless one of them counts toward R (rule: readable hints).
    */
   read(targets: readonly Buffer[], recordKey: RecordKey): MaybePromise<Record | undefined> {
     let all: MaybePromise<readonly Hint[]> = [];
@@ -164,7 +164,7 @@ export class HintStore {
       );
     }
     return andThen(all, (hints) => {
-      if (hints.every(({ kind }) => kind === 'partial')) return undefined;
+      if (!hints.some(({ kind }) => kind === 'load-bearing')) return undefined;
       const flushTimestamp = this.#flushTimestamp(recordKey);
       return hints.map(({ record }) => withoutFlushed(record, flushTimestamp)).reduce(mergeRecords);
     });
@@ -293,7 +293,8 @@ function kindOf(row: Buffer): HintKind {
 }
 
 function mergeKinds(a: HintKind, b: HintKind, { isElement }: RecordKey): HintKind {
-  if (a === b) return a;
+  if (a === b || b === 'courtesy') return a;
+  if (a === 'courtesy') return b;
   // Reads never use the hints of elements, but handoff must still recognize the partial ones.
-  return isElement && (a === 'partial' || b === 'partial') ? 'partial' : 'load-bearing';
+  return isElement ? 'partial' : 'load-bearing';
 }

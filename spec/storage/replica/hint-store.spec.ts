@@ -38,7 +38,7 @@ describe('HintStore', () => {
           const stored = records.map((record) => {
             const before = expected;
             expected = mergeRecords(before, record);
-            return harness.hints.put(a, recordKey, record, 'courtesy');
+            return harness.hints.put(a, recordKey, record, 'load-bearing');
           });
           expect(await harness.run(Promise.all(stored).then((all) => all.at(-1)))).to.deep.equal(
             expected,
@@ -113,8 +113,8 @@ describe('HintStore', () => {
           await harness.run(harness.store.sync());
           expect(harness.hintCounters, 'after the check').to.deep.equal(before);
           for (const [hint, record] of acknowledged) {
-            const read = harness.hints.read([hint < 3 ? a : b], recordKeyOf(`k${hint % 3}`));
-            expect(await harness.run(read)).to.deep.equal(record);
+            const read = harness.hints.find(hint < 3 ? a : b, recordKeyOf(`k${hint % 3}`));
+            expect((await harness.run(read))?.record).to.deep.equal(record);
           }
           await harness.end();
         },
@@ -225,7 +225,7 @@ describe('HintStore', () => {
     await harness.end();
   });
 
-  it('reads partial hints only together with a hint of the whole value', async () => {
+  it('reads other hints only together with one that counts toward R', async () => {
     const harness = await ReplicaHarness.started(10);
     const whole = await harness.run(harness.replica.mutate(recordKey, setMutation('1')));
     const partial = await harness.run(harness.replica.mutate(recordKey, setMutation('2')));
@@ -233,9 +233,12 @@ describe('HintStore', () => {
     expect(harness.hints.mayHoldPartial).to.equal(true);
     expect(harness.hints.loadBearing).to.equal(1);
     expect(await harness.run(harness.hints.read([a, b], recordKey))).to.equal(undefined);
-    await harness.run(harness.hints.put(b, recordKey, whole, 'courtesy'));
+    for (const target of [a, b])
+      await harness.run(harness.hints.put(target, recordKey, whole, 'courtesy'));
+    expect(await harness.run(harness.hints.read([a, b], recordKey))).to.equal(undefined);
+    await harness.run(harness.hints.put(b, recordKey, whole, 'load-bearing'));
     expect(await harness.run(harness.hints.read([a, b], recordKey))).to.deep.equal(partial);
-    await harness.run(harness.hints.removeAll(a));
+    for (const target of [a, b]) await harness.run(harness.hints.removeAll(target));
     expect(harness.hints.mayHoldPartial).to.equal(false);
     await harness.end();
   });

@@ -167,7 +167,8 @@ export class DirectCommit {
       mayRecover: () => true,
       hintRules: () => ({
         usesFallbacks: !isStrict(this.#deps, policy, recordKey.db),
-        isPartial: () => isSloppy,
+        // The key may have had only fenced writes (rule: readable hints).
+        isPartial: () => true,
       }),
       onReplicated: () => outcome.resolve(),
       onFailed: (error) => outcome.reject(error),

@@ -115,7 +115,8 @@ export class QuorumCommit implements ReplicatedWrite, RequestWait {
 
   /** Hints are allowed during a layout change, because the new owners may not be up yet. */
   hintRules(isLayoutStable: boolean): HintRules {
-    const { request, rows } = this.#executed;
+    const { batch, request, rows } = this.#executed;
+    const isFenced = request.mode === 'ordered' && batch !== undefined;
     const refusesHints = isLayoutStable && !isLoneRecord(this) && !this.#allowsHints();
     const isSloppy =
       this.isSloppy || (isLayoutStable && !refusesHints && !isStringWrite(rows, request));
@@ -124,7 +125,7 @@ export class QuorumCommit implements ReplicatedWrite, RequestWait {
         !refusesHints &&
         !rows.some(({ recordKey }) => isStrict(this.#deps, request.policy, recordKey.db)),
       isPartial: (recordKey) =>
-        isSloppy && (recordKey.isElement || !request.ignoresValue(recordKey)),
+        isFenced || (isSloppy && (recordKey.isElement || !request.ignoresValue(recordKey))),
     };
   }
 
