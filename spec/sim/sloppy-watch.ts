@@ -17,7 +17,8 @@ export class SloppyWatch {
     DirectCommit.prototype.commit = function (executed) {
       commit.call(this, executed);
       const { request, rows } = executed;
-      if (rows.length === 0) return;
+      // A sloppy write may find nothing to change in its copy, and its reply is then stale too.
+      if (rows.length === 0 && (!request.isSloppy || request.isReadOnly)) return;
       // The resolution of provisional metadata declares no keys.
       const recordKeys =
         request.recordKeys.length > 0 ? request.recordKeys : rows.map(({ recordKey }) => recordKey);
