@@ -182,6 +182,50 @@ describe('fencing by default', () => {
     expect(await nodes.on(first, 'LRANGE {k}list 0 -1')).to.deep.equal(['a']);
   });
 
+  for (const [origin, write] of Object.entries({
+    'its executor': leased('INCR k'),
+    'a third copy': ['DYN.QUORUM W 3', 'INCR k'],
+  })) {
+    it(`does not increment on the hint that a fenced write left with ${origin}`, async () => {
+      ring.crash(third, 'process');
+      await ring.time.advance(2000);
+      await nodes.on(outsider, ...write);
+      expect(await nodes.on(first, 'GET k')).to.equal('1');
+      ring.crash(second, 'process');
+      await ring.time.advance(2000);
+      expect(await nodes.on(first, 'INCR k')).to.match(/^-UNAVAILABLE/);
+    });
+  }
+
+  describe('a transaction that no reachable node can run whole', () => {
+    let [healthy, ownerless] = ['', ''];
+    const exec = (...commands: string[]) => nodes.minority('MULTI', ...commands, 'EXEC');
+
+    beforeEach(async () => {
+      [healthy, ownerless] = [await nodes.newKey(2), await nodes.newKey(0)];
+      await nodes.split();
+    });
+
+    it('runs command by command if all of them may be sloppy', async () => {
+      const replies = await exec(`SADD ${healthy} a`, 'PING', `SET ${ownerless} v`);
+      expect(replies).to.deep.equal([1, '+PONG', '+OK']);
+    });
+
+    it('is refused if one command needs a quorum', async () => {
+      expect(await exec(`INCR ${healthy}`, `SET ${ownerless} v`)).to.match(/^-UNAVAILABLE/);
+      expect(await exec(`GET ${ownerless}`, `SET ${healthy} v`)).to.match(/^-UNAVAILABLE/);
+      await nodes.heal();
+      await ring.untilAllConnected();
+      expect(await nodes.minority(`EXISTS ${healthy} ${ownerless}`)).to.equal(0);
+    });
+
+    it('is refused if it is a RENAME', async () => {
+      await nodes.minority(`SET ${healthy} v`);
+      expect(await nodes.minority(`RENAME ${healthy} ${ownerless}`)).to.match(/^-UNAVAILABLE/);
+      expect(await nodes.minority(`GET ${healthy}`)).to.equal('v');
+    });
+  });
+
   it('waits for a slow owner if the other one has forgotten its receipts', async () => {
     const withheld = withholdCalls(outsider, (kind) => kind === peerKinds.forward);
     const reply = ring.connect(outsider).send('INCR', 'k');

@@ -28,6 +28,66 @@ export const fencingMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'courtesy-hint-read',
+    why: 'a best-effort hint counts toward R',
+    spec: 'spec/sim/fenced-default.spec.ts',
+    edits: [
+      {
+        file: 'lib/storage/replica/hint-store.ts',
+        find: "({ kind }) => kind === 'load-bearing'",
+        replace: "({ kind }) => kind !== 'partial'",
+      },
+    ],
+  },
+  {
+    name: 'fenced-hint-read',
+    why: 'the hint of a fenced write counts toward R',
+    spec: 'spec/sim/fenced-default.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/commit/quorum-commit.ts',
+        find: 'isFenced || ',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'fenced-exec-split',
+    why: 'a MULTI that needs a quorum runs command by command',
+    spec: 'spec/sim/fenced-default.spec.ts',
+    edits: [
+      {
+        file: 'lib/commands/transactions/cross-shard.ts',
+        find: 'usesFencing(call) && ',
+        replace: 'false && ',
+      },
+    ],
+  },
+  {
+    name: 'fenced-rename-split',
+    why: 'a fenced RENAME runs in steps',
+    spec: 'spec/sim/fenced-default.spec.ts',
+    edits: [
+      {
+        file: 'lib/commands/transactions/cross-shard.ts',
+        find: 'if (usesFencing(call))',
+        replace: 'if (false)',
+      },
+    ],
+  },
+  {
+    name: 'string-keeps-cached-elements',
+    why: 'cached elements survive a string that replaces another',
+    spec: 'spec/storage/replica/hidden-elements.spec.ts',
+    edits: [
+      {
+        file: 'lib/storage/replica/collections/element-tracker.ts',
+        find: 'if (hadElements || row !== undefined)',
+        replace: 'if (hadElements || hasElements || (row && !isLiveRow(row)))',
+      },
+    ],
+  },
+  {
     name: 'sloppy-after-doubt',
     why: 'a write that may have been committed runs again as a sloppy write',
     spec: 'spec/sim/fenced-default.spec.ts',

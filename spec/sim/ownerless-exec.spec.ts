@@ -17,6 +17,8 @@ describe('a transaction that sets a key whose owners are all down', () => {
     await ring.time.advance(3000);
     const session = ring.session(0);
     const send = (...words: string[]) => ring.time.run(ring.begin(0, session, ...words));
+    // A fenced transaction would be refused instead of running command by command.
+    await send('DYN.QUORUM', 'W', '1');
     await send('MULTI');
     await send('SET', ownerless, 'text');
     await send('EVAL', "return redis.call('INCR', KEYS[1])", '1', healthy);

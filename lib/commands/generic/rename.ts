@@ -1,6 +1,6 @@
 /**
- * RENAME, MOVE and COPY, which normally run as transactions. If no node can run one, the command
- * is not atomic: it writes the target and, once that succeeds, deletes the source using the context
+ * RENAME, MOVE and COPY, which normally run as transactions. If no node can run one, an unfenced
+ * command is not atomic: it writes the target and, once that succeeds, deletes the source using the context
  * that it read. A crash between the steps may duplicate the value but cannot lose it, and a
  * concurrent write to the source survives.
  */
@@ -35,6 +35,7 @@ import {
 import { notAllowedInClusterError, toErrorReply } from '../protocol/errors.ts';
 import { isClusterEnabled } from '../settings/settings.ts';
 import { atomicHandler } from '../transactions/atomic-handler.ts';
+import { unlessFenced } from '../transactions/cross-shard.ts';
 import { copyElements } from './copy-collection.ts';
 
 const copyNotInCluster = 'ERR Copying to another database is not allowed in cluster mode';
@@ -186,7 +187,9 @@ function oneIfDone(done: boolean): number {
 
 /** Runs a two-key command as a transaction on the coordinator of the destination key. */
 function atomicOnBothKeys(handler: Handler): Handler {
-  return atomicHandler(handler, firstTwoKeys, handler, { targetOf: (args) => argument(args, 2) });
+  return atomicHandler(handler, firstTwoKeys, unlessFenced(handler), {
+    targetOf: (args) => argument(args, 2),
+  });
 }
 
 /**

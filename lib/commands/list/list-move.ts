@@ -16,6 +16,7 @@ import {
 import type { CommandContext, Handler } from '../core/command.ts';
 import { argument, firstTwoKeys } from '../protocol/arguments.ts';
 import { Session } from '../session/session.ts';
+import { unlessFenced } from '../transactions/cross-shard.ts';
 import { type ListEnd, moveItem, popItems, pushItems } from './list-operations.ts';
 
 export type ListEndsParser = (args: readonly Buffer[]) => readonly [from: ListEnd, to: ListEnd];
@@ -29,7 +30,7 @@ export function createListMoveHandler(parseEnds: ListEndsParser): Handler {
       const source = { key: argument(args, 1), end: from };
       return toBulkOrNull(moveItem(call, source, { key: argument(args, 2), end: to }));
     },
-    (call, args) => moveAcrossShards(call, firstTwoKeys(args), parseEnds(args)),
+    unlessFenced((call, args) => moveAcrossShards(call, firstTwoKeys(args), parseEnds(args))),
   );
 }
 

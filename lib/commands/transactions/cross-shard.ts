@@ -45,26 +45,49 @@ export function isStrictCall({ coordinator, policy, session }: CommandContext): 
   return policy.strict ?? coordinator.quorum(session.db).strict;
 }
 
+/** Wraps the key-by-key form of a command that must not be partly applied (rule: split transactions). */
+export function unlessFenced(handler: Handler): Handler {
+  return (call, args) => {
+    if (usesFencing(call)) throw new RedisError(noQuorumError);
+    return handler(call, args);
+  };
+}
+
+/** True if the connection's requests are fenced whenever their keys have a majority. */
+function usesFencing({ coordinator, session }: CommandContext): boolean {
+  if (session.contexts !== undefined) return false;
+  return coordinator.multiKey?.areFenced(session.db, [], session) === true;
+}
+
 /**
- * Rejects the whole transaction if one of its commands would fail because owners of its key are down.
+ * Rejects the whole transaction if one of its commands must stay atomic with the others, or would fail
+ * because owners of its key are down (rule: split transactions).
  */
-export function requireLiveOwners(call: CommandContext, queue: readonly QueuedCommand[]): void {
+export function requireSeparable(call: CommandContext, queue: readonly QueuedCommand[]): void {
   for (const command of queue) {
     const [name = ''] = command.entry.fullName.split('|');
     const keys = standaloneCommands.has(name) ? [] : command.entry.keysOf(command.args);
     if (anyKeyLacksLiveOwner(call, keys)) throw new RedisError(ownersDownError);
     if (lacksWriteQuorum(call, command)) throw new RedisError(noQuorumError);
   }
+  if (usesFencing(call) && queue.some((command) => needsQuorum(call, command)))
+    throw new RedisError(noQuorumError);
 }
 
-function lacksWriteQuorum(
-  { coordinator, deps, session }: CommandContext,
+function needsQuorum(
+  { coordinator, session }: CommandContext,
   { entry, args }: QueuedCommand,
 ): boolean {
-  const { transactions } = deps.keyspace;
-  if (!entry.mayWrite || entry.pathOf(args) === 'overwrite') return false;
-  if (commandPolicy(coordinator, session, entry, args).sloppy !== 'nowhere') return false;
-  return !transactions.haveQuorums(session.db, entry.keysOf(args), session);
+  const usesData = entry.mayWrite || entry.isScript || entry.keysOf(args).length > 0;
+  if (!usesData || entry.pathOf(args) === 'overwrite') return false;
+  return commandPolicy(coordinator, session, entry, args).sloppy === 'nowhere';
+}
+
+function lacksWriteQuorum(call: CommandContext, command: QueuedCommand): boolean {
+  const { deps, session } = call;
+  const { entry, args } = command;
+  if (!entry.mayWrite || !needsQuorum(call, command)) return false;
+  return !deps.keyspace.transactions.haveQuorums(session.db, entry.keysOf(args), session);
 }
 
 /** True if all owners of any of the keys are down, and no fallback may replace them. */

@@ -24,7 +24,7 @@ import {
   withForkedContexts,
 } from './atomic-handler.ts';
 import { BlindWrites } from './blind-writes.ts';
-import { requireAtomicityWaiver, requireLiveOwners } from './cross-shard.ts';
+import { requireAtomicityWaiver, requireSeparable } from './cross-shard.ts';
 import { watchedKeysChanged } from './key-versions.ts';
 import { collectExecReply, startSequentialExec } from './sequential-exec.ts';
 
@@ -51,7 +51,7 @@ export function runExec(
     if (maySplit && deps.keyspace.transactions.nodeFor(session.db, keys) !== 'cross-shard')
       return forwardDataCommands(call, watched, queue);
     requireAtomicityWaiver(call, watched.length > 0);
-    requireLiveOwners(call, queue);
+    requireSeparable(call, queue);
     return collectExecReply(startSequentialExec(call, watched, queue));
   };
   // Commands that refer to this node or connection cannot be forwarded.
