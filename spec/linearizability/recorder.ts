@@ -9,7 +9,7 @@ export interface Connection {
 
 /** Errors which guarantee that the command was not executed. */
 export const refusalPattern =
-  /^-(EXECABORT .*because of: )?(UNAVAILABLE|CLUSTERDOWN|MISCONF|LOADING|TRYAGAIN|BUSY)\b/;
+  /^-(EXECABORT .*because of: )?(UNAVAILABLE|CLUSTERDOWN|MISCONF|LOADING|TRYAGAIN|BUSY|ERR server is shutting down|ERR this node is no longer a member)\b/;
 const uncertainPattern = /^-(UNCERTAIN|ERR internal error)/;
 
 type Invocation = Pick<Operation, 'client' | 'node' | 'words' | 'queue' | 'watched'>;
