@@ -5,6 +5,7 @@ import { Deferred, noop } from '../../lib/base/maybe-promise.ts';
 import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import { PeerError, type Transport } from '../../lib/cluster/transport/transport.ts';
 import { decodeOrderedMessage } from '../../lib/replication/ordered/ordered-messages.ts';
+import { injectFault } from './linear-faults.ts';
 import { SplitRing } from './split-ring.ts';
 
 describe('fencing by default', () => {
@@ -224,6 +225,20 @@ describe('fencing by default', () => {
       expect(await nodes.minority(`RENAME ${healthy} ${ownerless}`)).to.match(/^-UNAVAILABLE/);
       expect(await nodes.minority(`GET ${healthy}`)).to.equal('v');
     });
+  });
+
+  it('does not keep a slot locked for a retry from a retired layout', async () => {
+    const forwards = withholdCalls(outsider, (kind) => kind === peerKinds.forward);
+    const reply = ring.connect(outsider).send('RPUSH', 'k', 'a');
+    await ring.time.advance(10);
+    await injectFault(ring, { kind: 'leave', node: spare, atMs: 0, forMs: 0 }, noop);
+    await ring.time.advance(10_000);
+    expect(reply.pending).to.equal(true);
+    forwards.lose();
+    await ring.time.advance(500);
+    expect(reply.pending).to.equal(false);
+    expect(await ring.time.run(reply)).to.match(/^-UNCERTAIN/);
+    expect(await nodes.on(first, 'RPUSH k b')).to.equal(1);
   });
 
   it('waits for a slow owner if the other one has forgotten its receipts', async () => {

@@ -88,6 +88,18 @@ export const fencingMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'retired-retry-awaits-votes',
+    why: 'a retry from a retired layout repeats elections that cannot decide it',
+    spec: 'spec/sim/fenced-default.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/claim/claimer.ts',
+        find: 'if (this.#isFromRetiredLayout(request)) return false;\n    const isAwaited',
+        replace: 'const isAwaited',
+      },
+    ],
+  },
+  {
     name: 'sloppy-after-doubt',
     why: 'a write that may have been committed runs again as a sloppy write',
     spec: 'spec/sim/fenced-default.spec.ts',

@@ -8,7 +8,7 @@ export const sloppyMutants = [
     edits: [
       {
         file: 'lib/storage/replica/hint-store.ts',
-        find: "hints.every(({ kind }) => kind === 'partial')",
+        find: "!hints.some(({ kind }) => kind === 'load-bearing')",
         replace: 'hints.length === 0',
       },
     ],

@@ -300,6 +300,7 @@ export class Claimer implements ClaimLocks {
     const { doubts, identity, isPending, slots } = request;
     if (!isPending || (doubts === undefined && identity?.attempt === 0)) return false;
     if (identity !== undefined && receipts.has(requestIdText(identity))) return false;
+    if (this.#isFromRetiredLayout(request)) return false;
     const isAwaited = (owner: number): boolean => !election.votes.has(owner) && !ring.isDown(owner);
     return (
       !this.#areReceiptsComplete(request, election) && ring.ownersOf(slots[0] ?? 0).some(isAwaited)
@@ -355,17 +356,22 @@ export class Claimer implements ClaimLocks {
 
   /** True if a majority of the voters would still have the request's receipt. */
   #areReceiptsComplete(request: WriteRequest, { votes }: Election): boolean {
-    const { consensus, ring, system } = this.#deps;
+    const { consensus, system } = this.#deps;
     const { doubts, identity, recordKeys } = request;
     const ageMs = system.clock.monotonicMs() - doubtSinceMs(request);
     if (doubts === undefined && identity?.attempt === 0 && ageMs < youngMs) return true;
     // The retry of a plain SET may repeat it in any case.
     if (identity?.attempt === 1 && mayGoUnfenced(this.#deps, request)) return true;
-    if (((identity ?? doubts?.[0])?.layout ?? 0) < ring.oldest) return false;
+    if (this.#isFromRetiredLayout(request)) return false;
     return isQuorum(
       consensus.voters.of(recordKeys[0]?.slot ?? 0),
       (member) => (votes.get(member)?.memoryMs ?? 0) > ageMs,
     );
+  }
+
+  /** The request's receipt may then be on former owners, so no vote can rule it out. */
+  #isFromRetiredLayout({ doubts, identity }: WriteRequest): boolean {
+    return ((identity ?? doubts?.[0])?.layout ?? 0) < this.#deps.ring.oldest;
   }
 
   /** The delay is random, because another node may be competing for the slots. */
