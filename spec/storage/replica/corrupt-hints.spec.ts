@@ -132,7 +132,8 @@ describe('corrupt hints', () => {
         const page = harness.run(harness.hints.page(a, undefined, 9));
         const stored = await harness.run(change(harness));
         await page;
-        expect(await harness.run(harness.hints.read([a], recordKeyOf('y')))).to.deep.equal(stored);
+        const hint = await harness.run(harness.hints.find(a, recordKeyOf('y')));
+        expect(hint?.record).to.deep.equal(stored);
         expect(await namesOf(harness)).to.deep.equal(names);
         const kind = index === 0 ? 'courtesy' : 'load-bearing';
         await expectGone(harness, ['load-bearing', kind, 'load-bearing']);
