@@ -45,7 +45,7 @@ export function isStrictCall({ coordinator, policy, session }: CommandContext): 
   return policy.strict ?? coordinator.quorum(session.db).strict;
 }
 
-/** Wraps the key-by-key form of a command that must not be partly applied (rule: split transactions). */
+/** Disables a command's non-atomic fallback on fenced connections (rule: split transactions). */
 export function unlessFenced(handler: Handler): Handler {
   return (call, args) => {
     if (usesFencing(call)) throw new RedisError(noQuorumError);

@@ -369,7 +369,7 @@ export class Claimer implements ClaimLocks {
     );
   }
 
-  /** The request's receipt may then be on former owners, so no vote can rule it out. */
+  /** True if the first attempt used a retired layout. The current owners may lack its receipt. */
   #isFromRetiredLayout({ doubts, identity }: WriteRequest): boolean {
     return ((identity ?? doubts?.[0])?.layout ?? 0) < this.#deps.ring.oldest;
   }

@@ -167,7 +167,7 @@ export class DirectCommit {
       mayRecover: () => true,
       hintRules: () => ({
         usesFallbacks: !isStrict(this.#deps, policy, recordKey.db),
-        // The key may have had only fenced writes (rule: readable hints).
+        // These hints may hold a fenced write, so they must not count toward R (rule: readable hints).
         isPartial: () => true,
       }),
       onReplicated: () => outcome.resolve(),

@@ -272,7 +272,7 @@ export class CollectionManager {
     this.#trim();
   }
 
-  /** Applies a key's new row to its cached or loading elements. */
+  /** Updates the cached collection and any running load after the key's row has changed. */
   metaChanged(meta: RecordKey, row: Buffer | undefined): void {
     if (this.#loaders.size > 0) this.#loaders.get(meta.id)?.metaChanged(row);
     const entry = this.#cache.get(meta);

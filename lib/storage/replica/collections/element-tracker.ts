@@ -302,8 +302,8 @@ export class ElementTracker {
     // Log string writes too, since one may replace a collection that this node never received.
     if (!this.changeLog.isIdle) this.changeLog.changed(recordKey.id, this.#source);
     if (this.collections.isIdle) return;
-    // Strings and tombstones apply too: one may end a collection of which this node has received only
-    // elements.
+    // A string or tombstone can supersede cached elements even if this node never received their
+    // collection's metadata.
     if (hadElements || row !== undefined) this.collections.metaChanged(recordKey, row);
   }
 }
