@@ -1,4 +1,5 @@
 /** Runs a workload against one target and measures throughput, latency, CPU time and memory. */
+import { Redis } from 'ioredis';
 import type { LoadGenerator } from './generator.ts';
 import { Histogram } from './histogram.ts';
 import type { LoadPacing, LoadResult } from './load.ts';
@@ -81,6 +82,8 @@ export class Meter {
       ? this.#preloadKeys(target, item.valueBytes)
       : this.#prepareWorkload(target, item));
     const probe = target.probe?.kind === 'counters' ? target.probe : undefined;
+    const countFrames = async (): Promise<number> => (probe ? framesSent(target) : Number.NaN);
+    const framesBefore = await countFrames();
     const stopCounting = await probe?.start<Counters>(target.pids);
     const before = cpuMicros(target.pids);
     const maxCommands = preload?.isConsumed === true ? preload.count : undefined;
@@ -92,10 +95,8 @@ export class Meter {
     if (!isFollowed) await waitUntilIdle(target.pids);
     const usedMicros = cpuMicros(target.pids) - before;
     const counters = await stopCounting?.();
-    const perCommand = (name: keyof Counters): number => {
-      const total = counters?.reduce((sum, one) => sum + (one[name] ?? Number.NaN), 0);
-      return (total ?? Number.NaN) / result.commandsCount;
-    };
+    const allocated = counters?.reduce((sum, one) => sum + one.allocatedBytes, 0) ?? Number.NaN;
+    const frames = (await countFrames()) - framesBefore;
     const latencies = new Histogram(result.latencyCounts);
     const atMs = (percent: number): number => latencies.percentile(percent) / 1000;
     return {
@@ -106,8 +107,8 @@ export class Meter {
       cpuMicros: usedMicros / result.commandsCount,
       residentBytes: resident,
       clientMicros: result.cpuMicros / result.commandsCount,
-      allocatedBytes: perCommand('allocatedBytes'),
-      peerFrames: perCommand('framesCount'),
+      allocatedBytes: allocated / result.commandsCount,
+      peerFrames: frames / result.commandsCount,
       errorsCount: result.errorsCount,
     };
   }
@@ -180,4 +181,15 @@ export class Meter {
     if (errorsCount > 0) console.log(`${target.name}: ${errorsCount} errors, first ${firstError}`);
     return result;
   }
+}
+
+/** Returns NaN for a build that does not count its frames. */
+async function framesSent({ endpoints }: Target): Promise<number> {
+  let total = 0;
+  for (const { host, port } of endpoints) {
+    const client = new Redis({ host, port, retryStrategy: () => null });
+    const info = await client.info('dynamo').finally(() => client.disconnect());
+    total += Number(/^peer_frames_sent:(\d+)/m.exec(info)?.[1]);
+  }
+  return total;
 }

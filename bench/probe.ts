@@ -6,8 +6,6 @@ import { createTempDirectory } from '../spec/support/server-process.ts';
 
 export interface Counters {
   readonly allocatedBytes: number;
-  /** Frames sent to peers. Missing if the traffic could not be parsed. */
-  readonly framesCount?: number;
 }
 
 export class Probe {
