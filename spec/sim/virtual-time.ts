@@ -5,6 +5,7 @@
  * million.
  */
 import type { Clock, Random, System, Timer, Timers } from '../../lib/base/runtime/interfaces.ts';
+import { OutputPhases } from '../../lib/base/runtime/output-phases.ts';
 import { createRealSystem } from '../../lib/base/runtime/system.ts';
 import { silentLog } from '../support/logs.ts';
 import { EventHeap, type ScheduledEvent } from './event-heap.ts';
@@ -92,13 +93,16 @@ export class VirtualTime {
     };
     const immediates: (() => void)[] = [];
     const runNextImmediate = (): void => enter(() => immediates.shift()?.());
+    // These callbacks run in FIFO order, as with `setImmediate`.
+    const soon = (run: () => void): void => {
+      immediates.push(run);
+      this.#at(this.#nowMs, runNextImmediate);
+    };
+    const phases = new OutputPhases(soon);
     return {
       after: (delayMs, run) => at(this.#nowMs + Math.max(0, delayMs) / speed, run),
-      // These callbacks run in FIFO order, as with `setImmediate`.
-      soon: (run) => {
-        immediates.push(run);
-        this.#at(this.#nowMs, runNextImmediate);
-      },
+      soon,
+      inPhase: (phase, run) => phases.add(phase, run),
       every: (periodMs, run) => {
         let next: Timer;
         const reschedule = (): void => {

@@ -3,6 +3,7 @@
  * promises. Simulations of whole rings use `sim/virtual-time.ts` instead.
  */
 import type { Clock, Log, System, Timer, Timers } from '../../lib/base/runtime/interfaces.ts';
+import { type OutputPhase, OutputPhases } from '../../lib/base/runtime/output-phases.ts';
 import { createRealSystem } from '../../lib/base/runtime/system.ts';
 import { silentLog } from './logs.ts';
 
@@ -17,6 +18,7 @@ export class ManualTime implements Clock, Timers {
   ticks = 0;
   #nowMs = 1_767_225_600_000;
   readonly #entries = new Set<Entry>();
+  readonly #phases = new OutputPhases((run) => this.soon(run));
 
   wallMs(): number {
     return this.#nowMs;
@@ -53,6 +55,10 @@ export class ManualTime implements Clock, Timers {
   soon(run: () => void): void {
     this.ticks += 1;
     setImmediate(run);
+  }
+
+  inPhase(phase: OutputPhase, run: () => void): void {
+    this.#phases.add(phase, run);
   }
 
   get pendingTimers(): number {

@@ -3,6 +3,9 @@
  * implementations, and the simulator provides its own. No other code in `lib/` reads a clock,
  * starts a timer or generates random numbers directly.
  */
+
+import type { OutputPhase } from './output-phases.ts';
+
 export interface Clock {
   /**
    * Unix time in whole milliseconds. It can jump in either direction, so use it only for expiry and
@@ -33,6 +36,8 @@ export interface Timers {
    * Runs the callback after the current tick, before the event loop waits for I/O (`setImmediate`).
    */
   soon(run: () => void): void;
+  /** Like `soon`, but ordered relative to other output (output-phases.ts). */
+  inPhase(phase: OutputPhase, run: () => void): void;
 }
 
 export function sleepFor(timers: Timers, delayMs: number): Promise<void> {

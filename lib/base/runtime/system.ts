@@ -6,6 +6,7 @@ import realTimers from 'node:timers';
 import { crc32 } from 'node:zlib';
 import { readU48 } from '../bytes.ts';
 import type { Clock, Hashes, Log, Random, System, Timer, Timers } from './interfaces.ts';
+import { OutputPhases } from './output-phases.ts';
 import { TimerGrid } from './timer-grid.ts';
 
 // Captured at load time, because the tests of an embedding application may install fake timers.
@@ -26,11 +27,13 @@ function after(delayMs: number, run: () => void): Timer {
 }
 
 const grid = new TimerGrid(clock, { after });
+const phases = new OutputPhases(setImmediate);
 
 const timers: Timers = {
   after,
   every: (periodMs, run) => grid.every(periodMs, run),
   soon: (run) => void setImmediate(run),
+  inPhase: (phase, run) => phases.add(phase, run),
 };
 
 /**

@@ -458,7 +458,7 @@ export class PeerTransport implements Transport {
   }
 
   #flushSoon(): void {
-    if (!this.#isFlushDue) this.#system.timers.soon(this.#flush);
+    if (!this.#isFlushDue) this.#system.timers.inPhase('send', this.#flush);
     this.#isFlushDue = true;
   }
 

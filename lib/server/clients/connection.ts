@@ -65,11 +65,6 @@ export interface ConnectionDeps {
    * returned.
    */
   wake(connection: Connection): void;
-  /**
-   * Schedules a flush right after the commit that ends this event-loop iteration, since that commit
-   * may complete replies.
-   */
-  expectReplies(): void;
   onClosed(connection: Connection): void;
   /** Called when a client appears to be sending an HTTP request. */
   onHttpRequest(session: Session): void;
@@ -217,7 +212,6 @@ export class Connection implements Client, SchedulableConnection, ReplyReceiver,
     this.session.lastClockMs = 0;
     const hasOutput = this.#replies.readyBytes > 0 || this.#replies.hasOverflowed;
     if (hasOutput || this.#state === 'ending') this.#deps.wake(this);
-    else if (this.#replies.pendingCount > 0) this.#deps.expectReplies();
     this.#updateFlowControl();
     return endedAtMs;
   }

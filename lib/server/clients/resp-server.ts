@@ -84,7 +84,6 @@ export class RespServer {
   readonly #connections = new Set<Connection>();
   /** Connections to service at the end of this event-loop iteration. */
   #woken: Connection[] = [];
-  #isServiceScheduled = false;
   readonly #listeners: ClientListener[] = [];
   readonly #tlsListeners: TlsListener[] = [];
   #port = 0;
@@ -111,7 +110,6 @@ export class RespServer {
       ),
       scheduler: new ConnectionScheduler(deps.system),
       wake: (connection) => this.#wake(connection),
-      expectReplies: () => this.#scheduleService(),
       onClosed: (connection) => this.#onClosed(connection),
       onHttpRequest: (session) => this.#logAttack(session),
       onInternalError: (error) => deps.system.timers.soon(() => raise(error)),
@@ -269,14 +267,8 @@ export class RespServer {
   #wake(connection: Connection): void {
     if (connection.isWoken) return;
     connection.isWoken = true;
-    this.#woken.push(connection);
-    this.#scheduleService();
-  }
-
-  #scheduleService(): void {
-    if (this.#isServiceScheduled) return;
-    this.#isServiceScheduled = true;
-    this.#system.timers.soon(() => this.#serviceWoken());
+    if (this.#woken.push(connection) === 1)
+      this.#system.timers.inPhase('send', () => this.#serviceWoken());
   }
 
   /**
@@ -284,7 +276,6 @@ export class RespServer {
    * next iteration.
    */
   #serviceWoken(): void {
-    this.#isServiceScheduled = false;
     const woken = this.#woken;
     this.#woken = [];
     for (const connection of woken) {

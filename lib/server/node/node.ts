@@ -202,10 +202,7 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
     background,
     longWaits: deps.longWaits,
     startRecount: (snapshot) => startRecount(snapshot, { ...counted, isReady, store }),
-    beforeBatch: () => {
-      checkSize();
-      transport.flush();
-    },
+    beforeBatch: () => checkSize(),
     onFence: () => rollBack(),
     onReopened: () => reopened(),
     onDamage: () => damaged(),

@@ -265,7 +265,7 @@ export class GroupCommit {
   #startSoon(): void {
     if (this.#starting) return;
     this.#starting = true;
-    this.#system.timers.soon(() => this.#start());
+    this.#system.timers.inPhase('append', () => this.#start());
   }
 
   #start(): void {
@@ -312,18 +312,24 @@ export class GroupCommit {
     const sums = new RowSetChecksum(before);
     sums.include(batch.sums);
     let first = Math.max(before.first, number - maxBatchRows + 1);
-    const counters = new Map(before.counters);
+    for (const correction of batch.corrections) {
+      sums.include(correction.sums);
+      first = Math.max(first, correction.first);
+    }
+    const { count, low, high } = sums;
+    const counters = this.#nextCounters(batch, number);
+    return { number, first, count, low, high, ceiling, counters };
+  }
+
+  #nextCounters(batch: WriteBatch, number: number): BatchRow['counters'] {
+    if (batch.counters.length + batch.corrections.length === 0) return this.#committed.counters;
+    const counters = new Map(this.#committed.counters);
     for (const change of batch.counters) {
       applyCounterChange(counters, change);
       if ('reset' in change) this.#resetAt.set(change.index, number);
     }
-    for (const correction of batch.corrections) {
-      sums.include(correction.sums);
-      first = Math.max(first, correction.first);
-      this.#correctCounters(counters, correction);
-    }
-    const { count, low, high } = sums;
-    return { number, first, count, low, high, ceiling, counters };
+    for (const correction of batch.corrections) this.#correctCounters(counters, correction);
+    return counters;
   }
 
   #correctCounters(counters: Map<number, number>, correction: TotalsCorrection): void {

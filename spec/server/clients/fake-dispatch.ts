@@ -17,6 +17,7 @@ import { ManualTime } from '../../support/manual-time.ts';
 type Handler = (session: Session, args: readonly Buffer[]) => MaybePromise<Reply>;
 
 class FakeDispatch implements Dispatch {
+  readonly time = new ManualTime();
   /** Requests as text, in the order in which they started. */
   readonly started: string[] = [];
   readonly #pending = new Map<string, Deferred<Reply>>();
@@ -43,7 +44,7 @@ class FakeDispatch implements Dispatch {
     },
     WRITE: (_, [, name]) => {
       const answer = this.#createPendingReply(`${name}`);
-      setImmediate(() => this.commit(answer));
+      this.time.inPhase('append', () => this.commit(answer));
       return answer;
     },
     PROMISE: (_, [, name]) => Promise.resolve(`${name}`),
@@ -120,7 +121,7 @@ export class TestServer {
   readonly registry = new ClientRegistry();
   readonly settings = new Config();
   readonly log = new RecordingLog();
-  readonly time = new ManualTime();
+  readonly time = this.dispatch.time;
   readonly server: RespServer;
 
   constructor(settings: { readonly [name: string]: string } = {}) {

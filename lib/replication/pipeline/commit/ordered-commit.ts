@@ -104,7 +104,7 @@ export class OrderedCommit implements RequestWait {
         () => this.#rerun(ordered, undefined),
       );
     } else if (this.#submitted.push(ordered) === 1) {
-      if (this.#undecided === undefined) timers.soon(this.#proposeAll);
+      if (this.#undecided === undefined) timers.inPhase('propose', this.#proposeAll);
       else this.#gatherTimer ??= timers.after(maxGatherMs, this.#onGatherTimer);
     }
   }
@@ -224,11 +224,11 @@ export class OrderedCommit implements RequestWait {
       );
   }
 
-  /** The next proposal starts within this tick, so that it shares a log append with these rows. */
+  /** Starts the next proposal, which shares a log append with these rows. */
   #onDecided(draft: ProposalDraft): void {
     if (this.#undecided !== draft) return;
     this.#undecided = undefined;
-    if (this.#submitted.length > 0) void Promise.resolve().then(this.#proposeAll);
+    if (this.#submitted.length > 0) this.#deps.system.timers.inPhase('propose', this.#proposeAll);
   }
 
   #write({ batches, rows }: ProposalDraft): MaybePromise<void> {
