@@ -7,7 +7,6 @@
 import { assert } from './assert.ts';
 import {
   arrayBufferView,
-  byteAt,
   maxU48,
   pooledCopy,
   readTimestamp,
@@ -37,7 +36,7 @@ export class ByteReader {
   constructor(subject: string, source: Buffer, start = 0, end: number = source.length) {
     assert(
       start >= 0 && start <= end && end <= source.length,
-      `the range of ${subject} must lie within its buffer`,
+      'the range to read must lie within its buffer',
     );
     this.#subject = subject;
     this.#source = source;
@@ -60,17 +59,21 @@ export class ByteReader {
 
   byte(): number {
     this.ensureAvailable(1);
-    this.at += 1;
-    return byteAt(this.#source, this.at - 1);
+    return this.#source[this.at++] as number;
   }
 
   /** Reads a LEB128 integer below 2^35. Only the shortest encoding is accepted. */
   varint(): number {
-    let value = 0;
-    for (let scale = 1; scale < 2 ** 35; scale *= 128) {
+    const first = this.byte();
+    return first < 128 ? first : this.#continueVarint(first & 127);
+  }
+
+  #continueVarint(lowBits: number): number {
+    let value = lowBits;
+    for (let scale = 128; scale < 2 ** 35; scale *= 128) {
       const byte = this.byte();
       value += (byte & 127) * scale;
-      if (byte === 0 && scale > 1) throw this.notCanonical();
+      if (byte === 0) throw this.notCanonical();
       if (byte < 128) return value;
     }
     throw this.error('has an out-of-range length');

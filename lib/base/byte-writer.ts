@@ -35,6 +35,7 @@ export class ByteWriter {
   }
 
   varint(value: number): this {
+    if (value < 128) return this.byte(value);
     const at = this.#reserve(varintBytes(value));
     writeVarint(this.#target, value, at);
     return this;
@@ -84,11 +85,13 @@ export class ByteWriter {
   #reserve(count: number): number {
     const at = this.#length;
     this.#length += count;
-    if (this.#length > this.#target.length) {
-      const grown = allocPooled(Math.max(this.#length, this.#target.length * 2));
-      copyInto(grown, 0, view(this.#target, 0, at));
-      this.#target = grown;
-    }
+    if (this.#length > this.#target.length) this.#grow(at);
     return at;
+  }
+
+  #grow(usedBytes: number): void {
+    const grown = allocPooled(Math.max(this.#length, this.#target.length * 2));
+    copyInto(grown, 0, view(this.#target, 0, usedBytes));
+    this.#target = grown;
   }
 }

@@ -79,7 +79,8 @@ const maxLoopBytes = 32;
 /** Returns a short-lived copy, allocated with `allocPooled`. */
 export function pooledCopy(bytes: Buffer, start = 0, end: number = bytes.length): Buffer {
   const copy = allocPooled(end - start);
-  if (copy.length > maxLoopBytes) copyInto(copy, 0, view(bytes, start, end));
+  if (copy.length === bytes.length) copyInto(copy, 0, bytes);
+  else if (copy.length > maxLoopBytes) copyInto(copy, 0, view(bytes, start, end));
   else for (let at = start; at < end; at += 1) copy[at - start] = bytes[at] as number;
   return copy;
 }
@@ -180,7 +181,13 @@ export function writeU32(target: Buffer, value: number, offset: number): number 
   return offset + 4;
 }
 
-/** Writes an integer (0..2^48-1) as 6 bytes. Returns the end offset. */
+export function writeU16(target: Buffer, value: number, offset: number): number {
+  target[offset] = value >>> 8;
+  target[offset + 1] = value;
+  return offset + 2;
+}
+
+/** Writes a 48-bit integer, in two's complement if it is negative. Returns the end offset. */
 export function writeU48(target: Buffer, value: number, offset: number): number {
   const high = Math.floor(value / 2 ** 32);
   target[offset] = high >>> 8;
@@ -226,6 +233,7 @@ export function byteAt(source: Uint8Array, offset: number): number {
 
 /** Returns the number of bytes that `writeVarint` writes for `value`. */
 export function varintBytes(value: number): number {
+  if (value < 128) return 1;
   let count = 1;
   for (let rest = value; rest >= 128; rest = Math.floor(rest / 128)) count += 1;
   return count;

@@ -37,10 +37,18 @@ export function runForwardedBatch(
   session.takesHandle = batch.takesHandle === true;
   const table = session.isReplaying ? replayCommands() : canonicalCommands;
   const queue = mapDefined(commands, (args) => queuedCommand(table, args));
+  // The receipt can serve as the response, unless the commit adds pops or tracked keys.
+  let receipt: { readonly reply: Reply; readonly bytes: Buffer } | undefined;
+  const encodeReceipt = (value: unknown, pop: UnackedPop | undefined): Buffer => {
+    const reply = value as Reply;
+    const bytes = encodeResponse(call, reply, pop ? [pop] : []);
+    receipt = pop === undefined && !reportsReads ? { reply, bytes } : undefined;
+    return bytes;
+  };
   const respond = (reply: Reply): MaybePromise<Buffer> => {
+    const bytes = receipt?.reply === reply ? receipt.bytes : encodeResponse(call, reply);
     const published = deps.connections.pubsub.settled();
-    if (!isPromise(published)) return encodeResponse(call, reply);
-    return published.then(() => encodeResponse(call, reply));
+    return isPromise(published) ? published.then(() => bytes) : bytes;
   };
   // The sender may reroute a refusal, and relays any other error to its client.
   const respondWithError = (error: unknown): MaybePromise<Buffer> => {
@@ -48,10 +56,7 @@ export function runForwardedBatch(
     if (hasCode(error, 'not-coordinator') || hasCode(error, 'needs-direct')) throw error;
     return respond(toErrorReply(error));
   };
-  const encodeResult =
-    traits?.identity &&
-    ((reply: unknown, pop: UnackedPop | undefined) =>
-      encodeResponse(call, reply as Reply, pop ? [pop] : []));
+  const encodeResult = traits?.identity && encodeReceipt;
   try {
     const reply = runBatch(call, { watched, queue, traits, deadlineMs, mayStop, encodeResult });
     return isPromise(reply) ? reply.then(respond, respondWithError) : respond(reply);

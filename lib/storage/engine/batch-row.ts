@@ -10,7 +10,14 @@
  * Invariant: all batch rows from `first` to `number` exist.
  */
 import { assert } from '../../base/assert.ts';
-import { readTimestamp, timestampBytes, writeTimestamp } from '../../base/bytes.ts';
+import {
+  readTimestamp,
+  timestampBytes,
+  writeTimestamp,
+  writeU16,
+  writeU32,
+  writeU48,
+} from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import { buildChecksummedRow, type Crc32, isRowIntact, rowBodyEnd, rowBodyStart } from './row.ts';
@@ -96,16 +103,16 @@ export function encodeBatchRow(key: Buffer, row: BatchRow, crc32: Crc32): Buffer
 }
 
 function writeBody(target: Buffer, offset: number, row: BatchRow): void {
-  let at = target.writeUIntBE(row.number, offset, 6);
-  at = target.writeUIntBE(row.first, at, 6);
-  at = target.writeIntBE(row.count, at, 6);
-  at = target.writeInt32BE(row.low, at);
-  at = target.writeInt32BE(row.high, at);
+  let at = writeU48(target, row.number, offset);
+  at = writeU48(target, row.first, at);
+  at = writeU48(target, row.count, at);
+  at = writeU32(target, row.low, at);
+  at = writeU32(target, row.high, at);
   at = writeTimestamp(target, row.ceiling, at);
-  at = target.writeUInt16BE(row.counters.size, at);
+  at = writeU16(target, row.counters.size, at);
   for (const [index, value] of row.counters) {
-    at = target.writeUInt16BE(index, at);
-    at = target.writeIntBE(value, at, 6);
+    at = writeU16(target, index, at);
+    at = writeU48(target, value, at);
   }
 }
 

@@ -38,6 +38,7 @@ import {
   readU32,
   varintBytes,
   writeU32,
+  writeU48,
   writeVarint,
 } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
@@ -133,7 +134,7 @@ export function parseDataKey(bytes: Buffer): DataKey {
 
 /** Throws `corrupt` if the bytes are not a data key. */
 export function parseKeyLocation(bytes: Buffer): KeyLocation {
-  clientKeyBounds(bytes);
+  topLevelKeyLength(bytes);
   return readKeyLocation(bytes);
 }
 
@@ -150,7 +151,11 @@ function readKeyLocation(bytes: Buffer): KeyLocation {
  * not a data key.
  */
 export function topLevelKeyLength(bytes: Buffer): number {
-  return clientKeyBounds(bytes).end;
+  // The length of a key below 128 bytes takes one byte.
+  const length = bytes[keyLengthOffset] ?? 128;
+  const end = keyLengthOffset + 1 + length;
+  const isShort = length < 128 && end <= bytes.length && bytes[0] === keyFamilies.data;
+  return isShort ? end : clientKeyBounds(bytes).end;
 }
 
 /** Returns the start and end offsets of the client's key within a data key. */
@@ -267,7 +272,8 @@ export function hashOfRowKey(bytes: Buffer, secret: number): number {
     return element < bytes.length ? halfSipHash(hash, secret, bytes, element) : hash;
   }
   let hash = 0;
-  for (const byte of bytes) hash = Math.imul(hash ^ byte, 0x01000193);
+  for (let index = 0; index < bytes.length; index += 1)
+    hash = Math.imul(hash ^ byteAt(bytes, index), 0x01000193);
   return hash >>> 0;
 }
 
@@ -384,7 +390,7 @@ export function numberedKey(family: number, number: number, tail: Buffer): Buffe
   assert(number >= 0 && number <= maxU48, 'a number in a key must fit in 48 bits');
   const bytes = allocPooled(numberedBytes + tail.length);
   bytes[0] = family;
-  bytes.writeUIntBE(number, 1, 6);
-  bytes.set(tail, numberedBytes);
+  writeU48(bytes, number, 1);
+  copyInto(bytes, numberedBytes, tail);
   return bytes;
 }
