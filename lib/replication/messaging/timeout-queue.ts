@@ -5,7 +5,7 @@
  * collected in the young generation.
  */
 
-import type { System } from '../../base/runtime/interfaces.ts';
+import type { System, Timer } from '../../base/runtime/interfaces.ts';
 import type { BusyPeriods } from '../../cluster/transport/busy-periods.ts';
 
 /** Receives the callback when a `TimeoutQueue` entry expires. */
@@ -51,7 +51,9 @@ export class TimeoutEntry {
   }
 }
 
-const tickMs = 10;
+/** The timer outlives cancelled entries, so a longer sleep would delay the exit of the process. */
+const maxSleepMs = 100;
+const minSleepMs = 10;
 
 export class TimeoutQueue {
   readonly #system: System;
@@ -59,7 +61,8 @@ export class TimeoutQueue {
   readonly #busy: Pick<BusyPeriods, 'cutoffMs'> | undefined;
   /** The sentinel between the last entry and the first. */
   readonly #sentinel = new TimeoutEntry(Number.POSITIVE_INFINITY, undefined);
-  #ticking = false;
+  #timer: Timer | undefined;
+  #wakeAtMs = Number.POSITIVE_INFINITY;
 
   /** With `busy`, timeouts are postponed while a member has announced long work. */
   constructor(system: System, delayMs: () => number, busy?: Pick<BusyPeriods, 'cutoffMs'>) {
@@ -77,13 +80,21 @@ export class TimeoutQueue {
     while (previous.dueAtMs > entry.dueAtMs && previous !== this.#sentinel)
       previous = previous.previous;
     entry.insertAfter(previous);
-    if (!this.#ticking) this.#tick();
+    if (entry.dueAtMs + minSleepMs < this.#wakeAtMs) this.#startTimer();
     return entry;
   }
 
-  #tick(): void {
-    this.#ticking = true;
-    this.#system.timers.after(tickMs, () => this.#fireExpired());
+  #startTimer(): void {
+    const { clock, timers } = this.#system;
+    const nowMs = clock.monotonicMs();
+    const sleepMs = Math.max(
+      minSleepMs,
+      Math.min(Math.ceil(this.#sentinel.next.dueAtMs - nowMs), maxSleepMs),
+    );
+    if (nowMs + sleepMs >= this.#wakeAtMs) return;
+    this.#wakeAtMs = nowMs + sleepMs;
+    this.#timer?.cancel();
+    this.#timer = timers.after(sleepMs, () => this.#fireExpired());
   }
 
   #fireExpired(): void {
@@ -93,7 +104,7 @@ export class TimeoutQueue {
       due.cancel();
       due.listener?.onTimeout(due);
     }
-    if (this.#sentinel.next === this.#sentinel) this.#ticking = false;
-    else this.#tick();
+    this.#wakeAtMs = Number.POSITIVE_INFINITY;
+    if (this.#sentinel.next !== this.#sentinel) this.#startTimer();
   }
 }

@@ -43,6 +43,16 @@ describe('TimeoutQueue', () => {
     expect(fired).to.deep.equal(['b', 'd', 'f', 'g']);
   });
 
+  it('wakes once for an entry, and earlier for one that is due sooner', async () => {
+    add('late');
+    queue.add({ onTimeout: () => fired.push('soon') }, time.nowMs - 30);
+    await time.advance(20);
+    expect(fired).to.deep.equal(['soon']);
+    await time.advance(500);
+    expect(fired).to.deep.equal(['soon', 'late']);
+    expect(time.eventsRun).to.equal(2);
+  });
+
   it('allows a callback to schedule another timeout', async () => {
     const listener = {
       onTimeout: () => {
