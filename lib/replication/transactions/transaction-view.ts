@@ -95,7 +95,7 @@ function stageIfLast({ staged, before, record }: Change): StagedRecord | undefin
   return staged.record === record && before !== record ? staged : undefined;
 }
 
-function isIncrement({ kind }: Update): boolean {
+export function isIncrement({ kind }: Update): boolean {
   return kind === 'increment' || kind === 'increment-float';
 }
 

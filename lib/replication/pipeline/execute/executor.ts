@@ -9,6 +9,7 @@ import { andThen, isPromise } from '../../../base/maybe-promise.ts';
 import { expiryTimeMs } from '../../../base/runtime/expiry-time.ts';
 import type { System } from '../../../base/runtime/interfaces.ts';
 import { sleepFor } from '../../../base/runtime/interfaces.ts';
+import { isExpired } from '../../../model/causal/visibility.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
 import type { ReplicaStore, StagedRow } from '../../../storage/replica/record-store.ts';
 import type { OperationCounts } from '../../operations/operation-counts.ts';
@@ -16,6 +17,7 @@ import { executeUpdate } from '../../operations/update-core.ts';
 import { newMemberNotReadyError } from '../../quorum/quorum-errors.ts';
 import { TransactionAttempt } from '../../transactions/transaction-attempt.ts';
 import type { TransactionBackend } from '../../transactions/transaction-backend.ts';
+import { isIncrement } from '../../transactions/transaction-view.ts';
 import type { LoadedRecords } from '../load/loaded-records.ts';
 import type { Batch } from '../requests/batch.ts';
 import { lockRetryMs } from '../requests/batch.ts';
@@ -140,26 +142,32 @@ export class Executor {
   }
 
   /**
-   * Executes an update of a cached string on a single node. One record needs no undo log. Returns
-   * undefined, having changed nothing, if the request must be executed in full.
+   * Executes an update of a cached string whose local copy is current. One record needs no undo log.
+   * Returns undefined, having changed nothing, if the request must be executed in full.
    */
-  tryUpdate(request: WriteRequest): Execution | undefined {
+  tryUpdate(request: WriteRequest, batch: Batch | undefined): Execution | undefined {
     if (!(request instanceof KeyRequest)) return undefined;
     const { records, system } = this.#deps;
     const { recordKey, write } = request;
     if (write.op !== 'update' || write.options !== undefined) return undefined;
+    if (batch !== undefined && (!isIncrement(write.update) || this.#rules.isStale(request)))
+      return undefined;
+    const { backend } = this.#rules;
     const staged = records.open(recordKey, expiryTimeMs(system.clock));
     if (staged === undefined || staged.holdsCollection()) return undefined;
+    // An expired key may still be live on nodes with slower clocks, for which the load waits.
+    if (batch !== undefined && isExpired(staged.expireAtMs, staged.nowMs)) return undefined;
     try {
       const { record, result } = executeUpdate(
         staged,
         write.update,
-        this.#rules.backend.limits(),
+        backend.limits(),
         undefined,
+        backend.counterContext(recordKey.slot),
       );
       if (record === undefined) return undefined;
       staged.change(record);
-      return this.#executionOf(request, undefined, records.stage([staged], false), result);
+      return this.#executionOf(request, batch, records.stage([staged], false), result);
     } catch (error) {
       if (error instanceof RedisError || error instanceof StoreError) return undefined;
       throw error;

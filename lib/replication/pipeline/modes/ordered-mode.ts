@@ -6,6 +6,7 @@
 
 import { hasCode, RedisError } from '../../../base/errors.ts';
 import { maxReroutes } from '../../../cluster/leadership/leadership.ts';
+import { majorityOf } from '../../../cluster/membership/paxos.ts';
 import type { Store } from '../../../storage/engine/store.ts';
 import type { RequestIdentity } from '../../operations/request-identity.ts';
 import type { Failover } from '../../ordered/failover.ts';
@@ -93,16 +94,19 @@ export class OrderedMode extends RingMode {
     return false;
   }
 
-  /** On a complete coordinator, a plain SET needs only the cached row that it replaces. */
+  /** On a complete coordinator, a plain SET or an increment needs only the cached row that it replaces. */
   executeUnloaded(batch: Batch): Execution | undefined {
-    const { holdings, quorum } = this.#deps;
+    const { holdings, quorum, ring, settings } = this.#deps;
     const { first, lease, requests } = batch;
-    if (first.access !== 'overwrite' || requests.length > 1 || lease !== undefined)
-      return undefined;
+    if (first.access !== 'overwrite' && !first.editsString) return undefined;
+    if (requests.length > 1 || lease !== undefined || first.hasExecuted) return undefined;
     if (!first.isPending || this.overtakesEarlier(first) || this.nowMs() >= first.deadlineMs)
       return undefined;
     const isCurrent = holdings.isComplete(first.slots[0] ?? 0) && quorum.hasMajorityAllWrites();
-    return isCurrent ? this.executor.tryOverwrite(first, batch) : undefined;
+    if (!isCurrent) return undefined;
+    if (first.access === 'overwrite') return this.executor.tryOverwrite(first, batch);
+    const r = first.r ?? settings().quorum(first.recordKeys[0]?.db ?? 0).r;
+    return r <= majorityOf(ring.n) ? this.executor.tryUpdate(first, batch) : undefined;
   }
 
   createLoad(batch: Batch): RingLoad {

@@ -60,7 +60,9 @@ export class SingleNodeMode implements CommitMode<SingleNodeLoad>, ExecuteRules 
 
   executeUnlocked(request: WriteRequest): Execution | undefined {
     if (!this.#locker.isUncontended(request)) return undefined;
-    return this.executor.tryOverwrite(request, undefined) ?? this.executor.tryUpdate(request);
+    return (
+      this.executor.tryOverwrite(request, undefined) ?? this.executor.tryUpdate(request, undefined)
+    );
   }
 
   loadUnlocked(request: WriteRequest): SingleNodeLoad | undefined {
