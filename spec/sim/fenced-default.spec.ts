@@ -6,6 +6,7 @@ import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import { PeerError, type Transport } from '../../lib/cluster/transport/transport.ts';
 import { decodeOrderedMessage } from '../../lib/replication/ordered/ordered-messages.ts';
 import { injectFault } from './linear-faults.ts';
+import { SimRing } from './sim-ring.ts';
 import { SplitRing } from './split-ring.ts';
 
 describe('fencing by default', () => {
@@ -197,6 +198,41 @@ describe('fencing by default', () => {
       expect(await nodes.on(first, 'INCR k')).to.match(/^-UNAVAILABLE/);
     });
   }
+
+  it('reads all owners before an increment with R=3, even on a complete coordinator', async () => {
+    const readAll = await new SimRing(1, { nodes: 3, directives: { quorum: '3 3 2' } }).bootstrap();
+    expect(await readAll.run(0, 'INCR', 'k')).to.equal(1);
+    readAll.crash(2, 'process');
+    await readAll.time.advance(10_000);
+    expect(await readAll.run(0, 'INCR', 'k')).to.match(/^-UNAVAILABLE/);
+  });
+
+  it('keeps a key with a majority fenced in a transaction whose other key has none', async () => {
+    const [healthy, isolated] = [await nodes.newKey(2), await nodes.newKey(1)];
+    const exec = (command: string) => nodes.minority('MULTI', command, `SET ${isolated} v`, 'EXEC');
+    await nodes.split();
+    expect(await exec(`SETNX ${healthy} 1`)).to.match(/^-UNAVAILABLE/);
+    expect(await exec(`INCR ${healthy}`)).to.match(/^-UNAVAILABLE/);
+    expect(await nodes.minority(`GET ${healthy}`)).to.equal(null);
+    expect(await exec(`SET ${healthy} 1`)).to.deep.equal(['+OK', '+OK']);
+  });
+
+  it('does not count stale owners in WAIT while a best-effort hint has a later write', async () => {
+    const client = ring.connect(outsider);
+    await nodes.on(outsider, 'DYN.QUORUM W 3', 'SET k old');
+    for (const owner of [second, third]) ring.crash(owner, 'process');
+    await ring.time.advance(2000);
+    for (const command of ['DYN.QUORUM R 1 W 1', ...leased('APPEND k er')])
+      await ring.time.run(client.send(...command.split(' ')));
+    expect(await ring.time.run(client.send('GET', 'k'))).to.equal('older');
+    await ring.time.advance(500);
+    ring.crash(first, 'process');
+    withholdCalls(outsider, (kind) => kind === peerKinds.replicate);
+    for (const owner of [second, third]) await ring.time.run(ring.start(owner));
+    await ring.time.advance(5000);
+    expect(await nodes.on(second, 'GET k')).to.equal('old');
+    expect(await ring.time.run(client.send('WAIT', 1, 100))).to.equal(0);
+  });
 
   describe('a transaction that no reachable node can run whole', () => {
     let [healthy, ownerless] = ['', ''];

@@ -34,7 +34,7 @@ export const fencingMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/storage/replica/hint-store.ts',
-        find: "({ kind }) => kind === 'load-bearing'",
+        find: '({ kind }) => kind === requiredKind',
         replace: "({ kind }) => kind !== 'partial'",
       },
     ],
@@ -48,6 +48,30 @@ export const fencingMutants: readonly Mutant[] = [
         file: 'lib/replication/pipeline/commit/quorum-commit.ts',
         find: 'isFenced || ',
         replace: '',
+      },
+    ],
+  },
+  {
+    name: 'fenced-key-goes-sloppy',
+    why: 'a key with a majority is read unfenced because another key lacks one',
+    spec: 'spec/sim/fenced-default.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/requests/ordering.ts',
+        find: 'return dependsOnFencedKey(deps, request, recordKeys);',
+        replace: 'return false;',
+      },
+    ],
+  },
+  {
+    name: 'increment-ignores-r',
+    why: 'a complete coordinator increments without the R owners that were requested',
+    spec: 'spec/sim/fenced-default.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/modes/ordered-mode.ts',
+        find: 'r <= majorityOf(ring.n)',
+        replace: 'true',
       },
     ],
   },

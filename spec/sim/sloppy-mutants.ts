@@ -8,7 +8,7 @@ export const sloppyMutants = [
     edits: [
       {
         file: 'lib/storage/replica/hint-store.ts',
-        find: "!hints.some(({ kind }) => kind === 'load-bearing')",
+        find: "!hints.some(({ kind }) => kind === requiredKind || requiredKind === 'any')",
         replace: 'hints.length === 0',
       },
     ],

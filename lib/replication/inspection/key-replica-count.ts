@@ -36,7 +36,7 @@ export async function countKeyReplicas(
       runLocally: (): MaybePromise<Record | undefined> =>
         ring.isOwner(recordKey.slot)
           ? replica.readRecord(recordKey)
-          : hints.read(targets, recordKey),
+          : hints.read(targets, recordKey, 'any'),
       decode: (body): Record | undefined => {
         const response = decodeReadResponse(body);
         return response.kind === 'record' ? response.record : undefined;

@@ -154,9 +154,13 @@ export class HintStore {
 
   /**
    * Returns a merged copy of the key's hints for `targets`, without flushed siblings. Returns
-   * undefined unless one of them counts toward R (rule: readable hints).
+   * undefined if there are none, or if none has `requiredKind` (rule: readable hints).
    */
-  read(targets: readonly Buffer[], recordKey: RecordKey): MaybePromise<Record | undefined> {
+  read(
+    targets: readonly Buffer[],
+    recordKey: RecordKey,
+    requiredKind: 'load-bearing' | 'any' = 'load-bearing',
+  ): MaybePromise<Record | undefined> {
     let all: MaybePromise<readonly Hint[]> = [];
     for (const target of targets) {
       all = andThen(all, (earlier) =>
@@ -164,7 +168,8 @@ export class HintStore {
       );
     }
     return andThen(all, (hints) => {
-      if (!hints.some(({ kind }) => kind === 'load-bearing')) return undefined;
+      if (!hints.some(({ kind }) => kind === requiredKind || requiredKind === 'any'))
+        return undefined;
       const flushTimestamp = this.#flushTimestamp(recordKey);
       return hints.map(({ record }) => withoutFlushed(record, flushTimestamp)).reduce(mergeRecords);
     });

@@ -41,13 +41,26 @@ export function shouldOrder(
   }
   if (!isFenced) return false;
   for (const { slot } of recordKeys)
-    if (!deps.consensus.hasMajority(slot) && goesSloppy(deps, request, slot)) return false;
+    if (goesSloppy(deps, request, slot)) return dependsOnFencedKey(deps, request, recordKeys);
   return true;
 }
 
-/** Decides for a slot that lacks a majority in at least one layout (rule: going sloppy). */
+/** A key that has a majority stays fenced, so such a request is refused (rule: going sloppy). */
+function dependsOnFencedKey(
+  deps: OrderingDeps,
+  request: WriteRequest,
+  recordKeys: readonly RecordKey[],
+): boolean {
+  if (needsNoFence(deps, request)) return false;
+  return recordKeys.some(
+    (key) => !request.ignoresValue(key) && !goesSloppy(deps, request, key.slot),
+  );
+}
+
+/** True if the request may use the slot unfenced, because it lacks a majority (rule: going sloppy). */
 function goesSloppy(deps: OrderingDeps, request: WriteRequest, slot: number): boolean {
-  const { ring } = deps;
+  const { consensus, ring } = deps;
+  if (consensus.hasMajority(slot)) return false;
   const owners = ring.ownersOf(slot);
   if (ring.countWritable(owners) < majorityOf(owners.length)) return true;
   return needsNoFence(deps, request);
