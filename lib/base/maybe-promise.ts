@@ -144,8 +144,11 @@ export function addListener<T>(value: PromiseLike<T>, listener: Listener<T>): vo
  */
 export class Deferred<T> implements PromiseLike<T>, Listener<never> {
   #state: State = 'pending';
-  /** The resolved value or the rejection error. */
-  #outcome: unknown;
+  /**
+   * The resolved value or the rejection error. It starts as a number, or V8 would specialize the field
+   * for objects, and discard all code that uses a `Deferred` when the first integer result arrives.
+   */
+  #outcome: unknown = 0;
   /**
    * The first two listeners are stored inline, because a third is rare and an array costs two
    * allocations.
