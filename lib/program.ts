@@ -4,7 +4,6 @@
  */
 
 import { resolve } from 'node:path';
-import { setFlagsFromString } from 'node:v8';
 import { StoreError } from './base/errors.ts';
 import type { Log } from './base/runtime/interfaces.ts';
 import { ListenError } from './base/runtime/listening.ts';
@@ -26,33 +25,9 @@ import { type LaunchedNode, launch, version } from './server/launch/launch.ts';
 import { openLog } from './server/launch/log.ts';
 import { notifyServiceManager } from './server/launch/service-manager.ts';
 import type { SignalHandlers } from './server/launch/signals.ts';
+import { tuneCompilerForRing, tuneMemory } from './server/launch/v8-tuning.ts';
 
-// Few objects survive a scavenge, so parallel scavenging costs more than it saves. Disabling it
-// reduces the CPU use of a ring on one machine by about 10%.
-setFlagsFromString('--no-parallel-scavenge');
-// Once a burst of requests has survived a scavenge, V8 allocates such objects in the old generation
-// (pretenuring), where dead ones keep young ones alive: a scavenge then takes eight times as long.
-setFlagsFromString('--no-allocation-site-pretenuring');
-// On a machine with plenty of memory, V8 lets the heap grow to four times the live data before a
-// full GC. As collections are loaded and evicted, that would far exceed `cache-bytes`.
-setFlagsFromString('--heap-growing-percent=60');
-// V8's compilation cache would retain 3 KB or more per Lua script long after the script is evicted.
-setFlagsFromString('--no-compilation-cache');
-
-/**
- * In a ring, a request passes through many small functions. A single node runs far fewer, and keeps
- * V8's defaults.
- */
-function tuneCompilerForRing(): void {
-  // V8 would stop inlining them. Doubling its budget saves 10 to 15% on the main thread.
-  setFlagsFromString('--max-inlined-bytecode-size-cumulative=2000');
-  // Each is called too rarely to leave the interpreter soon. Starting with baseline code saves about
-  // 7% of the CPU time of a new process that serves a job queue.
-  setFlagsFromString('--always-sparkplug');
-  // Most loops run once or twice. Without a second copy of each, a new process needs about 7% less CPU
-  // time, and the optimized code is just as fast.
-  setFlagsFromString('--no-turbo-loop-peeling');
-}
+tuneMemory();
 
 /** Time limit for a clean shutdown. Docker kills the process after ten seconds. */
 const stopTimeoutMs = 9000;
@@ -116,14 +91,14 @@ async function serve(
     spawnDaemon(args, printError);
     return;
   }
-  if (config.text('seeds') !== '') tuneCompilerForRing();
+  let node: LaunchedNode | undefined;
+  if (config.text('seeds') !== '') tuneCompilerForRing(() => node?.countCommands() ?? 0);
   const log = openLog(config, '/dev/stdout');
   if (config.text('logfile') !== '') fileLog = log;
   writePidFile(config, log);
   const variables = unknownVariables(process.env);
   if (variables.length > 0)
     log.warning('ignoring environment variables that match no directive', { variables });
-  let node: LaunchedNode | undefined;
   let isStopping = false;
 
   const stop = (reason: string): void => {

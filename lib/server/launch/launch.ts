@@ -62,6 +62,8 @@ export interface LaunchedNode {
   readonly port: number;
   /** The port for connections from other nodes. */
   readonly peerPort: number;
+  /** See `Node.countCommands`. */
+  countCommands(): number;
   /** Shuts the node down gracefully. Idempotent. */
   stop(): Promise<void>;
 }
@@ -194,6 +196,7 @@ export async function launch(
     get peerPort() {
       return peerPort;
     },
+    countCommands: () => node?.countCommands() ?? 0,
     stop,
   };
 }

@@ -170,6 +170,8 @@ export interface Node {
   readonly election: MasterElection | undefined;
   /** Collects the node's state for `/metrics`. */
   measure(): Promise<NodeSnapshot>;
+  /** Returns the number of commands executed since the start or CONFIG RESETSTAT. */
+  countCommands(): number;
   report(): Promise<RingReport>;
   readonly activity: RingActivity;
   /** Returns why the node is not ready for clients, or undefined if it is ready. */
@@ -303,6 +305,7 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
     commandDeps: dispatch.backgroundContext('sentinel').deps,
     election,
     measure: createMetricsCollector(components, dispatch),
+    countCommands: () => dispatch.statistics.commands,
     report: () => reporter.report(),
     activity,
     notReadyReason: () => readiness.notReadyReason,

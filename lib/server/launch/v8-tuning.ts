@@ -1,0 +1,53 @@
+/** Adjusts V8's garbage collector and compiler. These settings affect the whole process. */
+
+import { setFlagsFromString } from 'node:v8';
+import { CompilerPacing, samplePeriodMs } from './compiler-pacing.ts';
+
+export function tuneMemory(): void {
+  // Few objects survive a scavenge, so parallel scavenging costs more than it saves. Disabling it
+  // reduces the CPU use of a ring on one machine by about 10%.
+  setFlagsFromString('--no-parallel-scavenge');
+  // Once a burst of requests has survived a scavenge, V8 allocates such objects in the old generation
+  // (pretenuring), where dead ones keep young ones alive: a scavenge then takes eight times as long.
+  setFlagsFromString('--no-allocation-site-pretenuring');
+  // On a machine with plenty of memory, V8 lets the heap grow to four times the live data before a
+  // full GC. As collections are loaded and evicted, that would far exceed `cache-bytes`.
+  setFlagsFromString('--heap-growing-percent=60');
+  // V8's compilation cache would retain 3 KB or more per Lua script long after the script is evicted.
+  setFlagsFromString('--no-compilation-cache');
+}
+
+/**
+ * In a ring, a request passes through many small functions. A single node runs far fewer, and keeps
+ * V8's defaults. `countCommands` returns the number of commands that the node has executed.
+ */
+export function tuneCompilerForRing(countCommands: () => number): void {
+  // Each is called too rarely to leave the interpreter soon. Starting with baseline code saves about
+  // 7% of the CPU time of a new process that serves a job queue.
+  setFlagsFromString('--always-sparkplug');
+  // Most loops run once or twice. Without a second copy of each, a new process needs about 7% less CPU
+  // time, and the optimized code is just as fast.
+  setFlagsFromString('--no-turbo-loop-peeling');
+  if (process.versions.v8.startsWith('11.3.')) scheduleOptimization(countCommands);
+  else raiseInliningBudget();
+}
+
+/** V8 would stop inlining early in a chain of calls. Twice the budget saves 10 to 15% on the main thread. */
+function raiseInliningBudget(): void {
+  setFlagsFromString('--max-inlined-bytecode-size-cumulative=2000');
+}
+
+/** Uses flags of the V8 in Node.js 20, which later versions lack. */
+function scheduleOptimization(countCommands: () => number): void {
+  // V8 would optimize the smallest functions first, and compile them again in each caller that inlines
+  // them. If large functions come first, most small ones are never compiled on their own, and a new
+  // process needs about a third less CPU time.
+  setFlagsFromString('--max-bytecode-size-for-early-opt=0');
+  setFlagsFromString('--bytecode-size-allowance-per-tick=2000');
+  // A function gains a tick whenever it has executed this many bytes of bytecode.
+  setFlagsFromString('--interrupt-budget=16000');
+  const pacing = new CompilerPacing((ticks) =>
+    setFlagsFromString(`--ticks-before-optimization=${ticks}`),
+  );
+  setInterval(() => pacing.sample(countCommands()), samplePeriodMs).unref();
+}

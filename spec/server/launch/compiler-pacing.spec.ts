@@ -1,0 +1,52 @@
+import { expect } from 'chai';
+import { CompilerPacing, samplePeriodMs } from '../../../lib/server/launch/compiler-pacing.ts';
+
+describe('CompilerPacing', () => {
+  const [quiet, busy] = [40, 3];
+  let settings: number[];
+  let pacing: CompilerPacing;
+  let commands: number;
+
+  beforeEach(() => {
+    settings = [];
+    commands = 0;
+    pacing = new CompilerPacing((ticks) => settings.push(ticks));
+  });
+
+  function serve(perSecond: number, forMs: number) {
+    for (let ms = 0; ms < forMs; ms += samplePeriodMs) {
+      commands += (perSecond * samplePeriodMs) / 1000;
+      pacing.sample(commands);
+    }
+  }
+
+  it('defers optimization while the load is light', () => {
+    serve(200, 60_000);
+    expect(settings).to.deep.equal([quiet]);
+  });
+
+  it('optimizes early from the first busy sample, and through short pauses', () => {
+    serve(400, samplePeriodMs);
+    expect(settings).to.deep.equal([quiet, busy]);
+    for (let burst = 0; burst < 5; burst += 1) {
+      serve(0, 1500);
+      serve(400, samplePeriodMs);
+    }
+    expect(settings).to.deep.equal([quiet, busy]);
+  });
+
+  it('defers optimization again two seconds after a burst', () => {
+    serve(10_000, 1000);
+    serve(100, 2000);
+    expect(settings).to.deep.equal([quiet, busy, quiet]);
+  });
+
+  it('notices a burst after the statistics were reset', () => {
+    serve(100, 60_000);
+    commands = 0;
+    serve(100, samplePeriodMs);
+    expect(settings).to.deep.equal([quiet]);
+    serve(400, samplePeriodMs);
+    expect(settings).to.deep.equal([quiet, busy]);
+  });
+});
