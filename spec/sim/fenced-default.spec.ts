@@ -62,6 +62,22 @@ describe('fencing by default', () => {
   /** A tracking connection executes its transactions itself, under a lease. */
   const leased = (...commands: string[]) => ['DYN.CONTEXT TRACK ON', 'MULTI', ...commands, 'EXEC'];
 
+  it('sends a plain SET to the other owners before its coordinator logs it', async () => {
+    await ring.run(first, 'SET', '{k}a', 'old');
+    const value = 'a value that no other message contains';
+    const events: string[] = [];
+    const send = ring.network.send.bind(ring.network);
+    ring.network.send = (end, bytes) => {
+      if (bytes.includes(value)) events.push('sent');
+      send(end, bytes);
+    };
+    ring.at(first).disk.onBatch = (changes) => {
+      if (changes.some(({ row }) => row?.includes(value))) events.push('logged');
+    };
+    expect(await ring.run(first, 'SET', '{k}a', value)).to.equal('+OK');
+    expect(events).to.deep.equal(['sent', 'sent', 'logged']);
+  });
+
   for (const w of [2, 3]) {
     it(`grants each lock once across a broken link with W=${w}`, async () => {
       separate([first], [second]);

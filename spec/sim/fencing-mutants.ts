@@ -492,6 +492,18 @@ export const fencingMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'logged-before-sent',
+    why: 'a crash leaves a direct commit only in the log of its coordinator',
+    spec: 'spec/sim/fenced-default.spec.ts',
+    edits: [
+      {
+        file: 'lib/server/node/node.ts',
+        find: 'coordination.sendDirectCommits();',
+        replace: '',
+      },
+    ],
+  },
+  {
     name: 'transfer-fails-over',
     why: 'a transfer continues on a node that lacks its state',
     spec: 'spec/commands/dump/piecewise.spec.ts',

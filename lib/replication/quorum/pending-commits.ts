@@ -23,6 +23,8 @@ type Keyed = readonly { readonly recordKey: RecordKey }[];
 export class PendingCommits {
   /** The number of commits that have failed to reach W nodes. */
   failures = 0;
+  /** The number of commits that have begun and not ended. */
+  size = 0;
   readonly #rowCounts = new Int32Array(bucketCount);
   readonly #waits = new Map<number, Wait[]>();
   #lastCommit = 0;
@@ -30,12 +32,14 @@ export class PendingCommits {
   /** Returns the commit's number for `end`. */
   begin(rows: Keyed): number {
     for (const { recordKey } of rows) this.#count(bucketOf(recordKey), 1);
+    this.size += 1;
     this.#lastCommit += 1;
     return this.#lastCommit;
   }
 
   /** `error` is undefined if the commit succeeded. */
   end(commit: number, rows: Keyed, error: unknown): void {
+    this.size -= 1;
     if (error !== undefined) this.failures += 1;
     for (const { recordKey } of rows) this.#count(bucketOf(recordKey), -1);
     if (this.#waits.size === 0) return;

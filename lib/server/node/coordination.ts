@@ -271,6 +271,14 @@ export class Coordination {
     return this.membership.nonces.confirmPrevious(bootNonce, others);
   }
 
+  /**
+   * Call before each append to the commit log (rule: send before logging). Other messages can wait for
+   * the append, and then share a frame with the messages that it causes.
+   */
+  sendDirectCommits(): void {
+    if (this.#components.pendingCommits.size > 0) this.#deps.transport.flush();
+  }
+
   /** Prefetches the local records of the keys in upcoming pipelined requests. */
   prefetch(keys: readonly Buffer[]): void {
     const { replica, locator } = this.#components;

@@ -197,14 +197,14 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
   let rollBack = (): void => {};
   let reopened = (): void => {};
   let damaged = (): void => {};
-  let checkSize = (): void => {};
+  let beforeBatch = (): void => {};
   const store: Store = new Store(storage, system, {
     ...{ appendfsync: appendfsyncOf(config), salvages: config.flag('salvage') },
     lastTimestamp: () => clock.last,
     background,
     longWaits: deps.longWaits,
     startRecount: (snapshot) => startRecount(snapshot, { ...counted, isReady, store }),
-    beforeBatch: () => checkSize(),
+    beforeBatch: () => beforeBatch(),
     onFence: () => rollBack(),
     onReopened: () => reopened(),
     onDamage: () => damaged(),
@@ -289,7 +289,10 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
       locator: new KeyLocator(ringKey),
     }),
   };
-  checkSize = () => components.memory.check();
+  beforeBatch = () => {
+    components.memory.check();
+    coordination.sendDirectCommits();
+  };
   const dispatch = createDispatcher(components, deps, saves);
   assignClientIdRange(deps.clients, topology);
   const activity = createRingActivity(components, dispatch);
