@@ -40,7 +40,9 @@ export class KeyHistory {
   /**
    * Deletes whose context is hidden from clients. Each may remove any write made before it ended.
    */
-  readonly removers: { readonly endedAtMs: number }[] = [];
+  readonly removers: { readonly endedAtMs: number; readonly state: string }[] = [];
+  /** For each uncertain remover that took effect after its reply, the writes that existed then. */
+  readonly #lateRemovals = new Map<object, readonly KnownWrite[]>();
   /** The versions that the owners have agreed to purge. */
   purged: VersionVector = [];
   /** When a record or hint of this key was last deleted from any disk. */
@@ -78,11 +80,22 @@ export class KeyHistory {
   isSuperseded(write: KnownWrite, vv: VersionVector): boolean {
     if (this.removals.some((context) => coversDot(context, write.dot))) return true;
     if (this.removers.some(({ endedAtMs }) => write.firstSeenAtMs <= endedAtMs)) return true;
-    return this.writes.some((other) => {
+    const isOverwritten = this.writes.some((other) => {
       if (other === write || !coversDot(vv, other.dot)) return false;
       if (precedesInBatch(write, other)) return true;
       return other.claims === undefined || coversDot(other.claims, write.dot);
     });
+    return isOverwritten || this.#isRemovedLate(write);
+  }
+
+  /** An uncertain write may take effect after its reply, but only once. */
+  #isRemovedLate(write: KnownWrite): boolean {
+    if ([...this.#lateRemovals.values()].some((removed) => removed.includes(write))) return true;
+    const remover = this.removers.find(
+      (one) => one.state === 'uncertain' && !this.#lateRemovals.has(one),
+    );
+    if (remover !== undefined) this.#lateRemovals.set(remover, [...this.writes]);
+    return remover !== undefined;
   }
 
   /** Returns the latest known dot of the same actor that precedes the given dot. */
