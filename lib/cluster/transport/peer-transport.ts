@@ -103,6 +103,8 @@ export class PeerTransport implements Transport {
   #dirtyLinks: PeerLink[] = [];
   #beforeFlush: (() => void)[] = [];
   #isFlushDue = false;
+  #isScheduled = false;
+  #hasFlushedEarly = false;
   #guard: PeerGuard | undefined;
   #nodeId: Buffer | undefined;
   #listeners: readonly Listener[] = [];
@@ -449,7 +451,9 @@ export class PeerTransport implements Transport {
   }
 
   flush(): void {
-    if (this.#isFlushDue) this.#flush();
+    if (!this.#isFlushDue) return;
+    this.#hasFlushedEarly = true;
+    this.#flush();
   }
 
   #markDirty(link: PeerLink): void {
@@ -458,18 +462,26 @@ export class PeerTransport implements Transport {
   }
 
   #flushSoon(): void {
-    if (!this.#isFlushDue) this.#system.timers.inPhase('send', this.#flush);
+    if (!this.#isScheduled) this.#system.timers.inPhase('send', this.#onSendPhase);
+    this.#isScheduled = true;
     this.#isFlushDue = true;
   }
 
-  readonly #flush = (): void => {
+  readonly #onSendPhase = (): void => {
+    if (!this.#hasFlushedEarly) this.#flush();
+    this.#isScheduled = false;
+    this.#hasFlushedEarly = false;
+    if (this.#isFlushDue) this.#flushSoon();
+  };
+
+  #flush(): void {
     // A callback may add further callbacks, or call `flush` itself.
     while (this.#beforeFlush.length > 0) this.#beforeFlush.shift()?.();
     const dirtyLinks = this.#dirtyLinks;
     this.#dirtyLinks = [];
     this.#isFlushDue = false;
     for (const link of dirtyLinks) link.flush();
-  };
+  }
 }
 
 /**

@@ -208,7 +208,10 @@ export interface Transport {
    * replies go out in the same flush.
    */
   beforeFlush(run: () => void): void;
-  /** Sends buffered frames now instead of at the end of the tick. */
+  /**
+   * Sends buffered frames now instead of at the end of the tick. Messages that follow in this tick wait
+   * for the next one, so that a busy link needs no additional frame.
+   */
   flush(): void;
   /** Fails all pending calls to the peer with `timeout`. Call it when the peer is marked down. */
   failPendingCalls(peer: PeerId): void;

@@ -53,6 +53,7 @@ export class PeerTimestamps {
    * caller must then use `observe`.
    */
   observeNewest(timestamp: Timestamp): boolean {
+    if (timestamp <= this.#clock.last) return true;
     return this.#clock.observe(timestamp, this.#system.clock.wallMs());
   }
 

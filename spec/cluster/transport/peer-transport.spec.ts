@@ -196,6 +196,19 @@ describe('peer links under faults', () => {
     expect(await harness.run(a.request(b, 'still here'))).to.equal('still here');
   });
 
+  it('sends the messages that follow an early flush with those of the next tick', async () => {
+    const [a, b] = await pair();
+    await harness.run(a.request(b, 'connected'));
+    const framesBefore = a.transport.sent.frames;
+    const replies = [a.request(b, 'early')];
+    a.transport.flush();
+    replies.push(a.request(b, 'late'));
+    harness.time.timers().soon(() => replies.push(a.request(b, 'next')));
+    await harness.time.advance(0);
+    expect(a.transport.sent.frames - framesBefore).to.equal(2);
+    expect(await harness.run(Promise.all(replies))).to.deep.equal(['early', 'late', 'next']);
+  });
+
   it('closes a link that is cut while no request is in flight', async () => {
     const [a, b] = await pair();
     await harness.time.advance(minuteMs);
