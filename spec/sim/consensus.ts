@@ -157,6 +157,7 @@ class ModelNode {
       votersOf: model.votersOf,
       canRecoverSeparately: () => true,
       hasQuorum: () => true,
+      isSyncSlow: () => model.random.chance(0.2),
       nearest: (members, asked) =>
         model.random.shuffled(members).find((member) => !asked.includes(member)),
       call: (member, request) => send(member, { settled: [], request }),

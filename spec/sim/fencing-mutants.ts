@@ -504,6 +504,18 @@ export const fencingMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'three-syncs',
+    why: 'a write waits for three slow syncs to save one fast round trip',
+    spec: 'spec/sim/synced-commit.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/ordered/proposal-sender.ts',
+        find: ' && !this.#deps.isSyncSlow(members)',
+        replace: '',
+      },
+    ],
+  },
+  {
     name: 'transfer-fails-over',
     why: 'a transfer continues on a node that lacks its state',
     spec: 'spec/commands/dump/piecewise.spec.ts',

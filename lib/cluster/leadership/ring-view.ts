@@ -254,6 +254,12 @@ export class RingView {
     return nearest;
   }
 
+  /** The smoothed round-trip time to the nearest peer among `members`. Infinite if all are down. */
+  roundTripMs(members: readonly number[]): number {
+    const peer = this.nearest(members, [this.self]);
+    return peer === undefined ? Number.POSITIVE_INFINITY : this.#deps.health.latencyMs(peer);
+  }
+
   /** Counts the given members that are not down. */
   countUp(members: readonly number[]): number {
     let count = 0;

@@ -67,7 +67,7 @@ export interface ConsensusDeps extends PeerCallDeps {
   readonly replica: Pick<Replica, 'actors'>;
   readonly terms: TermsView;
   readonly unfenced: UnfencedWrites;
-  readonly store: Pick<Store, 'space'>;
+  readonly store: Pick<Store, 'space' | 'syncWaitMs'>;
   readonly trees: SlotHashes;
   readonly unreplicated: UnreplicatedTransactions;
 }
@@ -101,6 +101,7 @@ export class Consensus {
       pendingCommits,
       replica,
       ring,
+      store,
       system,
       terms,
       trees,
@@ -130,6 +131,7 @@ export class Consensus {
       votersOf: this.voters.of,
       canRecoverSeparately: () => ring.allSupport('version-0.4'),
       hasQuorum: (slots) => this.hasQuorum(slots),
+      isSyncSlow: (members) => store.syncWaitMs > 0 && store.syncWaitMs > ring.roundTripMs(members),
       nearest: (members, asked) => ring.nearest(members, asked),
       call: (member, request) =>
         member === ring.self ? this.#callSelf(request) : this.#call(member, request),

@@ -1,6 +1,10 @@
 /**
  * Replicates one proposal to its owners. It is chosen once a majority has accepted it, and settled once a
- * majority has applied it. With up to three owners, one message does both.
+ * majority has applied it.
+ *
+ * With up to three owners, one message can do both. That takes three log appends in a row: the proposer
+ * accepts, a follower accepts and applies, and the proposer applies. Separate messages take a second round
+ * trip, but only two appends, because all owners take each step at the same time.
  */
 
 import { Deferred, type Listener } from '../../base/maybe-promise.ts';
@@ -13,6 +17,8 @@ import { type CallResult, contestedMs, membersOf, roundFailure, toCallResult } f
 export interface SenderDeps {
   readonly self: number;
   readonly system: Pick<System, 'timers'>;
+  /** True if a write waits longer for its sync than for a round trip to another of these members. */
+  isSyncSlow(members: readonly number[]): boolean;
   /** Calls a member, which may be this node. */
   call(member: number, request: OrderedRequest): Deferred<CallResult>;
   /** Tells a member that a majority has applied the proposal. The notice may be delayed or lost. */
@@ -61,7 +67,8 @@ export class ProposalSender {
     const members = this.#members;
     this.#w = w;
     this.#awaitsSelf = members.includes(self);
-    this.#isDecisive = this.#awaitsSelf && this.#sets.length === 1 && members.length <= 3;
+    const needsOneFollower = this.#awaitsSelf && this.#sets.length === 1 && members.length <= 3;
+    this.#isDecisive = needsOneFollower && !this.#deps.isSyncSlow(members);
     for (let at = 0; at < members.length; at += 1)
       this.#progress[members[at] as number] = progress.asked;
     const request = { op: 'accept', isDecisive: false, proposal: this.#proposal } as const;

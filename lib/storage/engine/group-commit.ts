@@ -86,6 +86,8 @@ export class GroupCommit {
   finishedBytes = 0;
   /** Number of the last batch that this process has synced, or 0 if none. */
   synced = 0;
+  /** How long the last batch took with `appendfsync always`. In the other modes, it is 0. */
+  syncWaitMs = 0;
 
   constructor(storage: Storage, system: System, options: GroupCommitOptions) {
     this.#storage = storage;
@@ -291,8 +293,13 @@ export class GroupCommit {
     const dropped = row.number - maxBatchRows;
     if (dropped >= this.#committed.first) changes.push({ key: batchKey(dropped), row: undefined });
     this.#inFlight = batch;
+    const { clock } = this.#system;
+    const startedAtMs = this.#mode === 'always' ? clock.monotonicMs() : undefined;
     this.#storage.batch(changes, sync).then(
-      () => this.#onBatchCommitted(batch, row, sync),
+      () => {
+        this.syncWaitMs = startedAtMs === undefined ? 0 : clock.monotonicMs() - startedAtMs;
+        this.#onBatchCommitted(batch, row, sync);
+      },
       (error: unknown) => this.#handleFailure(error),
     );
   }

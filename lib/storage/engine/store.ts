@@ -363,6 +363,11 @@ export class Store {
     return this.#commit.sync().then(noop, noop);
   }
 
+  /** See `GroupCommit.syncWaitMs`. */
+  get syncWaitMs(): number {
+    return this.#commit.syncWaitMs;
+  }
+
   setAppendfsync(mode: Appendfsync): void {
     this.#commit.setAppendfsync(mode);
   }
