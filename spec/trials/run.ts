@@ -7,6 +7,7 @@
  *   npm run months                        run the `months` soak test
  *   npm run faults -- [FAULT ...]         run the given faults (default: all) and print a table
  *     --minutes n                         duration of each fault
+ *     --rate n                            probes per second (default 500)
  *     --list                              list the faults
  *     --pairs k --seed s                  run k random pairs of simultaneous faults
  *     --report                            write bench/results/faults.md and a timeline per run

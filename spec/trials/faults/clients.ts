@@ -16,8 +16,6 @@ import { del, get, set, type WorkloadStep, workloads } from './workloads.ts';
  * Interval between a client's operations. Five freshly started nodes must sustain it on two cores.
  */
 const intervalMs = 250;
-/** Probe rate per node. */
-const probesPerSecond = 100;
 /** Fractions of the probes that are reads and deletes. The rest are writes. */
 const readShare = 0.4;
 const deleteShare = 0.05;
@@ -39,7 +37,7 @@ export class WorkloadClients {
   #count = 0;
   #isStopped = false;
 
-  start(nodes: readonly Target[]): this {
+  start(nodes: readonly Target[], probesPerSecond: number): this {
     for (const [node, target] of nodes.entries()) {
       for (const workload of workloads) {
         const connection = this.#connect(target);
@@ -53,7 +51,7 @@ export class WorkloadClients {
       const startMs = this.journal.nowMs;
       const probe = (_: number, dueMs: number): Promise<void> =>
         this.#sendProbe(node, connection, startMs + dueMs);
-      this.#probes.push(new RequestStream(probesPerSecond, probe));
+      this.#probes.push(new RequestStream(probesPerSecond / nodes.length, probe));
     }
     return this;
   }

@@ -11,7 +11,7 @@ import {
 } from '../../support/ring-process.ts';
 import { waitForConvergence } from '../data-checks.ts';
 import { sleep } from '../sleep.ts';
-import { runConcurrently } from '../trial.ts';
+import { runConcurrently, type TrialOptions } from '../trial.ts';
 import { TrialHarness } from '../trial-harness.ts';
 import { checkHistory, type Findings } from './check-history.ts';
 import { WorkloadClients, writeOnceWorkload } from './clients.ts';
@@ -23,6 +23,7 @@ import { readEntireKey, type WorkloadStep } from './workloads.ts';
 
 const healthyMs = 4000;
 const defaultFaultMs = 10_000;
+const defaultProbeRate = 500;
 const recoveryTimeoutMs = 180_000;
 const readConcurrency = 50;
 /** Sampling interval for the write-once keys whose replicas are compared. */
@@ -58,15 +59,19 @@ export interface FaultRun {
   readonly struck: readonly number[];
 }
 
-/**
- * Runs the experiment on a new ring. `minutes` is the duration of the fault, or 0 for the default.
- */
-export async function runExperiment(faults: readonly Fault[], minutes: number): Promise<FaultRun> {
+/** The duration of the fault, and the probes per second to all nodes together. */
+export type ExperimentOptions = Pick<TrialOptions, 'minutes' | 'rate'>;
+
+/** Runs the experiment on a new ring. */
+export async function runExperiment(
+  faults: readonly Fault[],
+  options: ExperimentOptions,
+): Promise<FaultRun> {
   const lab = new TrialHarness(faults.flatMap(({ fixtures = [] }) => fixtures));
   try {
     const directives = faults.flatMap((fault) => fault.directives ?? []);
     await lab.start({ nodes: nodesCount, directives });
-    return await injectAndMeasure(lab, faults, minutes > 0 ? minutes * 60_000 : defaultFaultMs);
+    return await injectAndMeasure(lab, faults, options);
   } finally {
     await lab.close();
   }
@@ -75,10 +80,10 @@ export async function runExperiment(faults: readonly Fault[], minutes: number): 
 async function injectAndMeasure(
   lab: TrialHarness,
   faults: readonly Fault[],
-  forMs: number,
+  { minutes, rate = defaultProbeRate }: ExperimentOptions,
 ): Promise<FaultRun> {
   const { ring } = lab;
-  const clients = new WorkloadClients().start(ring.nodes);
+  const clients = new WorkloadClients().start(ring.nodes, rate);
   const { journal } = clients;
   await sleep(healthyMs);
   const fromMs = journal.nowMs;
@@ -87,7 +92,7 @@ async function injectAndMeasure(
   const others = ring.nodes.filter((_, index) => !struck.includes(index));
   const before = await suspicions(others);
   const ends = await Promise.all(faults.map((fault, at) => fault.inject(lab, victims[at] ?? [])));
-  await sleep(forMs);
+  await sleep(minutes === undefined ? defaultFaultMs : minutes * 60_000);
   const forgotten = await findMissingMembers(others, ring);
   const endMs = journal.nowMs;
   await Promise.all(ends.map((end) => end()));

@@ -1,5 +1,5 @@
 /**
- * `one.ts DIRECTORY MINUTES FAULT...` runs one fault experiment as a child process. It writes the
+ * `one.ts DIRECTORY OPTIONS_JSON FAULT...` runs one fault experiment as a child process. It writes the
  * results to `run.json` and the history to `history.ndjson` in DIRECTORY.
  */
 import { writeFileSync } from 'node:fs';
@@ -8,8 +8,8 @@ import { findFault } from './catalogue.ts';
 import { runExperiment } from './experiment.ts';
 import { toNdjson } from './history.ts';
 
-const [directory = '', minutes, ...names] = process.argv.slice(2);
-const { history, ...run } = await runExperiment(names.map(findFault), Number(minutes));
+const [directory = '', options = '{}', ...names] = process.argv.slice(2);
+const { history, ...run } = await runExperiment(names.map(findFault), JSON.parse(options));
 writeFileSync(join(directory, 'history.ndjson'), toNdjson(history));
 writeFileSync(join(directory, 'run.json'), JSON.stringify(run));
 process.exit(0);

@@ -5,6 +5,7 @@ import { mkdtempSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createNamespaces, hubPrefix, removeNamespaces } from '../namespaces.ts';
+import type { ExperimentOptions } from './experiment.ts';
 import { type Fault, nodesCount } from './fault.ts';
 import type { Operation } from './history.ts';
 import type { FaultResult } from './report.ts';
@@ -14,7 +15,7 @@ const runner = join(import.meta.dirname, 'one.ts');
 /** Runs one experiment. `entry` overrides the server script, which defaults to `dist/main.js`. */
 export async function runInSubprocess(
   faults: readonly Fault[],
-  minutes?: number,
+  options: ExperimentOptions,
   entry?: string,
 ): Promise<FaultResult> {
   const directory = mkdtempSync(join(tmpdir(), 'redynamo-faults-'));
@@ -25,7 +26,7 @@ export async function runInSubprocess(
     ...process.execArgv,
     runner,
     directory,
-    String(minutes ?? 0),
+    JSON.stringify(options),
     ...names,
   ];
   const [command = '', ...args] = hasCables ? [...hubPrefix, ...own] : own;

@@ -29,7 +29,7 @@ export interface SuiteOptions extends TrialOptions {
  */
 export async function runFaults(
   names: readonly string[],
-  { minutes, pairs, seed, build, isReported }: SuiteOptions,
+  { minutes, rate, pairs, seed, build, isReported }: SuiteOptions,
 ): Promise<boolean> {
   const chosen = names.length === 0 ? allFaults : names.map(findFault);
   const plans =
@@ -43,7 +43,7 @@ export async function runFaults(
       console.log(`${faults.map(({ name }) => name).join('+')}: skipped, ${missing.join(', ')}`);
       continue;
     }
-    const result = await runInSubprocess(faults, minutes, broken?.entry);
+    const result = await runInSubprocess(faults, { minutes, rate }, broken?.entry);
     results.push(result);
     console.log(formatResultRow(result));
     for (const violation of listViolations(result)) console.log(`  ${violation}`);
