@@ -33,6 +33,7 @@ export const collectionMutants: readonly Mutant[] = [
     name: 'C3',
     why: 'the coordinator uses its local elements without reading a quorum',
     only: 'unfenced-carts',
+    spec: 'spec/replication/reads/element-reads.spec.ts',
     edits: [
       {
         file: 'lib/replication/reads/element-reads.ts',
@@ -148,6 +149,7 @@ export const collectionMutants: readonly Mutant[] = [
     name: 'C12',
     why: 'a string is deleted together with an empty sibling collection left by a TTL change',
     only: 'overwrites',
+    spec: 'spec/replication/transactions/reconcile.spec.ts',
     edits: [
       {
         file: 'lib/replication/transactions/reconcile.ts',

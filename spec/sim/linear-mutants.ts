@@ -81,6 +81,7 @@ export const linearMutants: readonly Mutant[] = [
     name: 'L7',
     why: 'a read returns a value before R nodes hold it, so a later read returns an older one',
     only: 'unfenced-linear-crowd',
+    spec: 'spec/replication/reads/digest-reads.spec.ts',
     edits: [
       {
         file: 'lib/replication/reads/digest-reads.ts',

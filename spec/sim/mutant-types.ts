@@ -15,7 +15,10 @@ export interface Mutant {
   readonly only?: PlanKind;
   /** Number of runs within which the bug must be detected. Defaults to `mutantRuns`. */
   readonly runs?: number;
-  /** A test file that must fail, for a bug in something that the plans do not use. */
+  /**
+   * A test file that must fail, for a bug that the plans rarely or never reach. If `only` is set too,
+   * `--plans` searches those plans instead.
+   */
   readonly spec?: string;
   readonly edits: readonly MutantEdit[];
 }

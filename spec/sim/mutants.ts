@@ -98,6 +98,7 @@ export const mutants: readonly Mutant[] = [
     why: 'actors are reused after a crash',
     only: 'small',
     runs: 4000,
+    spec: 'spec/sim/node.spec.ts',
     edits: [
       {
         file: 'lib/storage/records/actor-allocator.ts',
@@ -111,6 +112,7 @@ export const mutants: readonly Mutant[] = [
     why: 'the clean-shutdown marker is left in place and trusted without storage or peer checks',
     only: 'unfenced-small',
     runs: 4000,
+    spec: 'spec/storage/engine/store-faults.spec.ts',
     edits: [
       {
         file: 'lib/storage/engine/startup-open.ts',
@@ -162,6 +164,7 @@ export const mutants: readonly Mutant[] = [
     name: 'B8',
     why: 'a DYN.PUT is retried at the next coordinator when the first stops responding',
     only: 'unfenced-usual',
+    spec: 'spec/replication/pipeline/route/router.spec.ts',
     edits: [
       {
         file: 'lib/replication/pipeline/route/router.ts',
@@ -174,6 +177,7 @@ export const mutants: readonly Mutant[] = [
     name: 'B10',
     why: 'one fallback stands in for two owners and is counted twice toward W',
     only: 'unfenced-usual',
+    spec: 'spec/replication/quorum/write-quorum-tracker.spec.ts',
     edits: [
       {
         file: 'lib/replication/replicator/partition-write.ts',
@@ -190,6 +194,8 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'B11',
     why: 'the "not found" of a fallback without a hint counts toward R',
+    only: 'usual',
+    spec: 'spec/sim/sloppy-reads.spec.ts',
     edits: [
       {
         file: 'lib/replication/reads/quorum-read.ts',
@@ -213,6 +219,8 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'Q2',
     why: 'EXEC does not recheck watched keys',
+    only: 'usual',
+    spec: 'spec/commands/transactions/transactions.spec.ts',
     edits: [
       {
         file: 'lib/commands/transactions/key-versions.ts',
@@ -224,6 +232,8 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'Q3',
     why: 'SCAN returns a page even if too few owners replied',
+    only: 'usual',
+    spec: 'spec/sim/ring-scan.spec.ts',
     edits: [
       {
         file: 'lib/replication/scans/ring-scan.ts',
@@ -235,6 +245,8 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'Q4',
     why: 'WAIT counts owners that lack the write',
+    only: 'usual',
+    spec: 'spec/sim/wait-command.spec.ts',
     edits: [
       {
         file: 'lib/replication/inspection/key-replica-count.ts',
@@ -247,6 +259,7 @@ export const mutants: readonly Mutant[] = [
     name: 'B23',
     why: 'one member counts as a majority, so two layouts get the same version',
     only: 'changing',
+    spec: 'spec/cluster/membership/paxos.spec.ts',
     edits: [
       {
         file: 'lib/cluster/membership/paxos.ts',
@@ -259,6 +272,7 @@ export const mutants: readonly Mutant[] = [
     name: 'B23b',
     why: 'an acceptor votes in ballots lower than its promise',
     only: 'unfenced-changing',
+    spec: 'spec/cluster/membership/paxos.spec.ts',
     edits: [
       {
         file: 'lib/cluster/membership/paxos.ts',
@@ -317,6 +331,7 @@ export const mutants: readonly Mutant[] = [
     name: 'B22',
     why: 'an old owner deletes records that the new owners have not confirmed',
     only: 'unfenced-changing',
+    spec: 'spec/replication/handoff/partition-cleanup.spec.ts',
     edits: [
       {
         file: 'lib/replication/handoff/partition-cleanup.ts',
@@ -328,6 +343,8 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'B25',
     why: 'gossip ignores members that are down, so a network partition never heals',
+    only: 'usual',
+    spec: 'spec/cluster/gossip/gossip.slow.spec.ts',
     edits: [
       {
         file: 'lib/cluster/gossip/probes.ts',
@@ -357,6 +374,8 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'B33',
     why: 'writes resume after a failed batch without reopening the storage',
+    only: 'usual',
+    spec: 'spec/storage/engine/store-fence.spec.ts',
     edits: [
       {
         file: 'lib/storage/engine/store.ts',
@@ -369,6 +388,7 @@ export const mutants: readonly Mutant[] = [
     name: 'B16',
     why: 'tombstones are purged while a member still holds hints',
     only: 'patient',
+    spec: 'spec/sim/reaping.spec.ts',
     edits: [
       {
         file: 'lib/server/node/anti-entropy-tasks.ts',
@@ -381,6 +401,7 @@ export const mutants: readonly Mutant[] = [
     name: 'G0',
     why: 'tombstones are purged without a grace period once all owners have confirmed them',
     only: 'unfenced-patient',
+    spec: 'spec/replication/antientropy/reaper.spec.ts',
     edits: [
       {
         file: 'lib/replication/antientropy/reaper.ts',
@@ -439,6 +460,7 @@ export const mutants: readonly Mutant[] = [
     name: 'B14',
     why: 'hints are dropped when their target no longer owns the key',
     only: 'unfenced-changing',
+    spec: 'spec/replication/handoff/hinted-handoff.spec.ts',
     edits: [
       {
         file: 'lib/replication/handoff/hinted-handoff.ts',
@@ -453,6 +475,7 @@ export const mutants: readonly Mutant[] = [
       'a node that regains a partition reuses its old actors and coordinates writes before ' +
       'it has bootstrapped',
     only: 'swinging',
+    spec: 'spec/cluster/leadership/ring-view.spec.ts',
     edits: [
       {
         file: 'lib/cluster/leadership/ring-view.ts',

@@ -73,6 +73,7 @@ export const pipelineMutants: readonly Mutant[] = [
     name: 'P6',
     why: 'an unanswered INCR is forwarded again, so it is applied twice',
     only: 'unfenced-usual',
+    spec: 'spec/replication/pipeline/route/router.spec.ts',
     edits: [
       {
         file: 'lib/replication/pipeline/modes/direct-mode.ts',

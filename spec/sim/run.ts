@@ -30,6 +30,7 @@
  *                    renewals, users: peer secrets and ring-wide users (renewals.ts, users.ts)
  *   --mutants      run each mutant until it is detected, like `npm run mutants`, and fail if one
  *                  survives its budget of runs (mutants.ts); --mutant A,B selects a subset
+ *   --plans        with --mutants, prefer a search of plans to a mutant's test; this can take hours
  *
  * Failures are printed with their trace and a command that reproduces them, and the exit code is 1.
  * A campaign of at least `minRunsForCoverage` runs also fails if it misses a state in
@@ -60,6 +61,7 @@ const { values } = parseOptions(import.meta.url, {
   workers: { type: 'string', default: `${availableParallelism()}` },
   mutant: { type: 'string' },
   mutants: { type: 'boolean', default: false },
+  plans: { type: 'boolean', default: false },
   only: { type: 'string' },
   shrink: { type: 'boolean', default: false },
   json: { type: 'boolean', default: false },
@@ -139,7 +141,11 @@ async function shrinkLinearSeed(): Promise<number> {
 
 function runMutants(): Promise<number> {
   const wanted = values.mutant?.split(',');
-  const selected = mutants.filter(({ name }) => wanted?.includes(name) ?? true);
+  const selected = mutants
+    .filter(({ name }) => wanted?.includes(name) ?? true)
+    .map(({ spec, ...mutant }) =>
+      spec === undefined || (values.plans && mutant.only) ? mutant : { ...mutant, spec },
+    );
   return checkMutants(selected, { firstSeed: first, workers });
 }
 

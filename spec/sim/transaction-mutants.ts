@@ -56,6 +56,7 @@ export const transactionMutants: readonly Mutant[] = [
     name: 'U5',
     why: 'a lease is granted while a write is still being stored, and the holder overwrites it',
     only: 'unfenced-transfers',
+    spec: 'spec/replication/pipeline/ring-transactions.spec.ts',
     edits: [
       {
         file: 'lib/replication/frontend/transaction-service.ts',

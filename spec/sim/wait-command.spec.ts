@@ -3,6 +3,7 @@
 import { expect } from 'chai';
 import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import { maxWrittenKeys } from '../../lib/commands/session/written-keys.ts';
+import { repairKinds } from '../support/repair-kinds.ts';
 import { SimRing } from './sim-ring.ts';
 
 type Request = readonly [string, ...(string | number)[]];
@@ -85,6 +86,25 @@ describe('WAIT after a collection update', () => {
     expect(await run(['WAIT', 2, waitMs])).to.equal(1);
     ring.heal(first, third);
     expect(await run(['WAIT', 2, 30_000])).to.equal(2);
+  });
+});
+
+describe('WAIT in a ring with a lagging replica', () => {
+  it('does not count a reachable owner that has only an older value', async () => {
+    const ring = await new SimRing(1, { nodes: 3 }).bootstrap();
+    const run = clientAt(ring, 0);
+    await run(['SET', 'key', 'old']);
+    expect(await run(['WAIT', 2, waitMs])).to.equal(2);
+    ring.crash(2, 'process');
+    await ring.time.advance(2000);
+    await run(['SET', 'key', 'new']);
+    for (const kind of [...repairKinds, peerKinds.replicate, peerKinds.commit])
+      ring.droppedKinds.add(kind);
+    await ring.time.run(ring.start(2));
+    await ring.untilAllConnected();
+    expect(await run(['WAIT', 2, waitMs])).to.equal(1);
+    ring.droppedKinds.clear();
+    expect(await run(['WAIT', 2, 120_000])).to.equal(2);
   });
 });
 

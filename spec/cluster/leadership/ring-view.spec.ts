@@ -110,6 +110,7 @@ describe('RingView', () => {
         const [oldOwners, newOwners] = [rowOf(first, slot), rowOf(next, slot)];
         expect(idsOf(view.ownersOf(slot))).to.deep.equal(rowOf(reading, slot));
         expect(idsOf(view.coordinatorsOf(slot))).to.deep.equal(oldOwners);
+        expect(view.idOf(view.coordinatorOf(slot) ?? -1)).to.equal(oldOwners[0]);
         const both = new Set([...oldOwners, ...newOwners]);
         expect(new Set(idsOf(view.ownerSets(slot).flat()))).to.deep.equal(both);
         expect(idsOf(view.fallbacksOf(slot)).some((id) => both.has(id))).to.equal(false);

@@ -29,6 +29,11 @@ interface ReaperHarness {
 /** Starts a reaper on a replica with `deadCount` tombstones. */
 async function startWithTombstones(deadCount: number): Promise<ReaperHarness> {
   const harness = await ReplicaHarness.started(1);
+  await writeTombstones(harness, deadCount);
+  return startReaper(harness, []);
+}
+
+async function writeTombstones(harness: ReplicaHarness, deadCount: number): Promise<void> {
   const writes = Array.from({ length: deadCount }, (_, index) =>
     harness.replica.mutate(recordKeyOf(`gone:${index}`), (current) => {
       const sibling = {
@@ -39,7 +44,6 @@ async function startWithTombstones(deadCount: number): Promise<ReaperHarness> {
     }),
   );
   await harness.run(Promise.all(writes));
-  return startReaper(harness, []);
 }
 
 /**
@@ -100,6 +104,17 @@ function startReaper(harness: ReplicaHarness, hinted: readonly RecordKey[]): Rea
 }
 
 describe('tombstone reaper', () => {
+  it('purges a confirmed tombstone only after the grace period', async () => {
+    const { harness, service } = await startWithTombstones(0);
+    // A node that has just started purges nothing in any case.
+    await harness.time.advance(graceMs);
+    await writeTombstones(harness, 3);
+    await harness.time.advance(graceMs - 1000);
+    expect(service.reaped).to.equal(0);
+    await harness.time.advance(20_000);
+    expect(service.reaped).to.equal(3);
+  });
+
   it('keeps up with deletes even when background time slices are rare', async () => {
     const { harness, service } = await startWithTombstones(6000);
     await harness.time.advance(graceMs + 12_000);

@@ -99,6 +99,27 @@ describe('a ring transaction', () => {
     }
   });
 
+  it('is granted a lease only after the grantor has stored its earlier writes', async () => {
+    const harness = await ReplicationHarness.of(1, 'abc');
+    const { recordKey, isCoordinator } = locateKey(harness);
+    const [first, holder] = [...harness.nodes.values()].sort(
+      (a, b) => Number(isCoordinator(b)) - Number(isCoordinator(a)),
+    ) as [ReplicationTestNode, ReplicationTestNode];
+    const write = (text: string) => first.deps.replica.mutate(recordKey, setMutation(text));
+    await harness.time.run(write('cached'));
+    first.replicaHarness.disk.slowness = 200;
+    let isStored = false;
+    void Promise.resolve(write('new')).then(() => {
+      isStored = true;
+    });
+    const request = encodeLeaseRequest(1, [recordKey]);
+    await harness.time.run(
+      holder.deps.transport.call(first.id, peerKinds.acquireLease, request, 1000),
+    );
+    expect(isStored).to.equal(true);
+    await harness.end();
+  });
+
   it('keeps its lease during a slow quorum read', async () => {
     const harness = await ReplicationHarness.of(1, 'abc');
     const { isCoordinator } = locateKey(harness);
