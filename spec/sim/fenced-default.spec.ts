@@ -5,6 +5,7 @@ import { Deferred, noop } from '../../lib/base/maybe-promise.ts';
 import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import { PeerError, type Transport } from '../../lib/cluster/transport/transport.ts';
 import { decodeOrderedMessage } from '../../lib/replication/ordered/ordered-messages.ts';
+import { repairKinds } from '../support/repair-kinds.ts';
 import { injectFault } from './linear-faults.ts';
 import { SimRing } from './sim-ring.ts';
 import { SplitRing } from './split-ring.ts';
@@ -143,6 +144,9 @@ describe('fencing by default', () => {
     separate([first], [second]);
     await ring.time.advance(8000);
     await nodes.on(first, 'HSET k a 1');
+    // Only the third owner's response can then tell the coordinator of the write.
+    for (const kind of [...repairKinds, peerKinds.hint, peerKinds.partialHint])
+      ring.droppedKinds.add(kind);
     await nodes.on(second, 'DYN.QUORUM W 1', 'HSET k b 2');
     await ring.time.advance(20);
     expect(await nodes.on(first, 'HGET k b')).to.equal('2');

@@ -350,7 +350,7 @@ export const fencingMutants: readonly Mutant[] = [
   {
     name: 'restarted-majority-suffices',
     why: 'after a power failure, an election misses the only copy of a transaction',
-    spec: 'spec/sim/ring.slow.spec.ts',
+    spec: 'spec/sim/power-failure.spec.ts',
     edits: [
       {
         file: 'lib/replication/ordered/proposer.ts',
