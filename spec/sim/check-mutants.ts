@@ -10,7 +10,7 @@ import { root } from '../support/root.ts';
 import { applyMutant } from './apply-mutant.ts';
 import { Campaign, firstLineOf } from './campaign.ts';
 import { simulateSeed } from './kinds.ts';
-import { knownSeeds, rememberSeed } from './mutant-seeds.ts';
+import { knownDetections, rememberDetection } from './mutant-detections.ts';
 import type { Mutant } from './mutant-types.ts';
 import { mutantRuns } from './mutants.ts';
 import type { SimOutcome } from './simulate.ts';
@@ -31,7 +31,8 @@ export async function checkMutants(
   const workersEach = Math.max(1, Math.floor(workers / selected.length));
   let missed = 0;
   // Searches take longest, so they start first.
-  const isQuick = ({ name, spec }: Mutant): boolean => spec !== undefined || knownSeeds.has(name);
+  const isQuick = ({ name, spec }: Mutant): boolean =>
+    spec !== undefined || knownDetections.has(name);
   const ordered = [...selected.filter((one) => !isQuick(one)), ...selected.filter(isQuick)];
   await forEachConcurrently(ordered, workers, async (mutant) => {
     const startMs = performance.now();
@@ -48,18 +49,28 @@ export async function checkMutants(
   return missed > 0 ? 1 : 0;
 }
 
-/** Returns the title of the first test that fails with the mutant, if it passes without it. */
+/**
+ * Returns the title of a test that fails with the mutant, if it passes without it. The test that last
+ * detected the mutant is tried first.
+ */
 async function detectByTest(name: string, spec: string): Promise<string | undefined> {
   const { directory, remove } = await applyMutant(name);
-  const title = /^not ok \d+ (.*)/m.exec(await runMocha(directory, spec))?.[1];
+  const findFailure = async (...selection: readonly string[]): Promise<string | undefined> =>
+    /^not ok \d+ (.*)/m.exec(await runMocha(directory, spec, ...selection))?.[1];
+  const known = knownDetections.get(name);
+  const repeated = typeof known === 'string' ? await findFailure('--fgrep', known) : undefined;
+  const title = repeated ?? (await findFailure());
   await remove();
   if (title === undefined) return undefined;
   // The title of a failed hook selects no test.
   const selection = title.includes('" hook') ? [] : ['--fgrep', title];
   const control = await runMocha(root, spec, ...selection);
-  if (/^ok /m.test(control) && !/^not ok /m.test(control)) return title;
-  console.log(`does not pass without a mutant either: ${title}`);
-  return undefined;
+  if (!/^ok /m.test(control) || /^not ok /m.test(control)) {
+    console.log(`does not pass without a mutant either: ${title}`);
+    return undefined;
+  }
+  if (repeated === undefined && selection.length > 0) rememberDetection(name, title);
+  return title;
 }
 
 /** Runs tests until one fails, and returns the report in TAP format. */
@@ -75,14 +86,14 @@ async function detectByPlan(
   mutant: Mutant,
   options: MutantCheckOptions,
 ): Promise<string | undefined> {
-  const firstSeed = knownSeeds.get(mutant.name);
+  const firstSeed = knownDetections.get(mutant.name);
   const repeated =
-    firstSeed === undefined
-      ? undefined
-      : await findFailingRun({ ...mutant, runs: 1 }, { firstSeed, workers: 1 });
+    typeof firstSeed === 'number'
+      ? await findFailingRun({ ...mutant, runs: 1 }, { firstSeed, workers: 1 })
+      : undefined;
   const run = repeated ?? (await findFailingRun(mutant, options));
   if (run === undefined) return undefined;
-  rememberSeed(mutant.name, run.seed);
+  rememberDetection(mutant.name, run.seed);
   return `seed ${run.seed}: ${firstLineOf(run.failures)}`;
 }
 
