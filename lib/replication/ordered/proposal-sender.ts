@@ -17,7 +17,7 @@ import { type CallResult, contestedMs, membersOf, roundFailure, toCallResult } f
 export interface SenderDeps {
   readonly self: number;
   readonly system: Pick<System, 'timers'>;
-  /** True if a write waits longer for its sync than for a round trip to another of these members. */
+  /** True if a local log sync takes longer than a round trip to the nearest peer among `members`. */
   isSyncSlow(members: readonly number[]): boolean;
   /** Calls a member, which may be this node. */
   call(member: number, request: OrderedRequest): Deferred<CallResult>;

@@ -86,7 +86,7 @@ export class GroupCommit {
   finishedBytes = 0;
   /** Number of the last batch that this process has synced, or 0 if none. */
   synced = 0;
-  /** How long the last batch took with `appendfsync always`. In the other modes, it is 0. */
+  /** The time taken to write and sync the last batch, or 0 unless `appendfsync` is `always`. */
   syncWaitMs = 0;
 
   constructor(storage: Storage, system: System, options: GroupCommitOptions) {

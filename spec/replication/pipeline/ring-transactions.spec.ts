@@ -52,6 +52,13 @@ function locateKey(harness: ReplicationHarness): {
   return { recordKey, isCoordinator };
 }
 
+function coordinatorAndPeer(harness: ReplicationHarness) {
+  const { isCoordinator } = locateKey(harness);
+  return [...harness.nodes.values()].sort(
+    (a, b) => Number(isCoordinator(b)) - Number(isCoordinator(a)),
+  ) as [ReplicationTestNode, ReplicationTestNode];
+}
+
 /** Creates a ring in which all owners have `old` and the coordinator is still writing `new`. */
 async function withSlowReplication(
   seed = 1,
@@ -101,10 +108,8 @@ describe('a ring transaction', () => {
 
   it('is granted a lease only after the grantor has stored its earlier writes', async () => {
     const harness = await ReplicationHarness.of(1, 'abc');
-    const { recordKey, isCoordinator } = locateKey(harness);
-    const [first, holder] = [...harness.nodes.values()].sort(
-      (a, b) => Number(isCoordinator(b)) - Number(isCoordinator(a)),
-    ) as [ReplicationTestNode, ReplicationTestNode];
+    const { recordKey } = locateKey(harness);
+    const [first, holder] = coordinatorAndPeer(harness);
     const write = (text: string) => first.deps.replica.mutate(recordKey, setMutation(text));
     await harness.time.run(write('cached'));
     first.replicaHarness.disk.slowness = 200;
@@ -160,10 +165,8 @@ describe('a ring transaction', () => {
 
   it('is refused a lease by a member that regards the requester as the coordinator', async () => {
     const harness = await ReplicationHarness.of(1, 'abc');
-    const { recordKey, isCoordinator } = locateKey(harness);
-    const [first, other] = [...harness.nodes.values()].sort(
-      (a, b) => Number(isCoordinator(b)) - Number(isCoordinator(a)),
-    ) as [ReplicationTestNode, ReplicationTestNode];
+    const { recordKey } = locateKey(harness);
+    const [first, other] = coordinatorAndPeer(harness);
     const { ring, transport } = first.deps;
     const grantor = ring.idOf(ring.numberOf(other.id) ?? -1);
     const asked = transport.call(
