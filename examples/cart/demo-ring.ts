@@ -28,9 +28,14 @@ export class DemoRing {
   /** Starts nodes named n1, n2 and so on. */
   static async start(size: number, directives: Directives): Promise<DemoRing> {
     const ring = new DemoRing();
-    const directory = createTemporaryDirectory();
+    await withTemporaryDirectory((directory) => ring.#startNodes(size, directives, directory));
+    await ring.heal();
+    return ring;
+  }
+
+  async #startNodes(size: number, directives: Directives, directory: string): Promise<void> {
     const names = Array.from({ length: size }, (_, at) => `n${at + 1}`);
-    const addresses = await Promise.all(names.map((name) => ring.#openProxy(name)));
+    const addresses = await Promise.all(names.map((name) => this.#openProxy(name)));
     await Promise.all(
       addresses.map(async ({ name, peerPort, proxyPort }) => {
         const node = await start({
@@ -46,11 +51,9 @@ export class DemoRing {
         });
         const admin = new Redis(node.port, host);
         const id = Buffer.from(await readInfo(admin, 'node_id'), 'hex');
-        ring.#members.push({ name, id, node, admin });
+        this.#members.push({ name, id, node, admin });
       }),
     );
-    await ring.heal();
-    return ring;
   }
 
   urlOf(name: string): string {
@@ -125,12 +128,17 @@ export class DemoRing {
   }
 }
 
-/** The directory is removed when the process exits or is interrupted. */
-function createTemporaryDirectory(): string {
+/**
+ * The directory is removed when the process exits or is interrupted. An interrupt waits for `start`,
+ * because a starting node would create the directory again.
+ */
+function withTemporaryDirectory(start: (directory: string) => Promise<void>): Promise<void> {
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'])
+    process.on(signal, () => void started.finally(() => process.exit(1)));
   const directory = mkdtempSync(join(tmpdir(), 'redynamo-cart-'));
   process.on('exit', () => rmSync(directory, { recursive: true, force: true, maxRetries: 3 }));
-  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(1));
-  return directory;
+  const started = start(directory);
+  return started;
 }
 
 async function listen(server: Server): Promise<number> {
