@@ -1,8 +1,11 @@
 /** Fuzz targets for data read from disk. Rows are decoded only if their checksum is valid. */
+
+import { CodecError } from '../../lib/base/byte-reader.ts';
 import { StoreError } from '../../lib/base/errors.ts';
 import {
   decodeIdentity,
   encodeIdentity,
+  type Identity,
   IdentityError,
 } from '../../lib/cluster/membership/identity.ts';
 import { decodeBatchRow, encodeBatchRow } from '../../lib/storage/engine/batch-row.ts';
@@ -82,13 +85,13 @@ export const diskTargets: readonly FuzzTarget[] = [
     read: FlushTimestamps.decode,
     sized: (count) => new FlushTimestamps(generateArray(count, (index) => index)),
   }),
-  codecTarget('identity', {
+  codecTarget<Identity>('identity', {
     values: ['', 'carts'].map((clusterName) => ({
-      ...{ nodeId, ringKey, clusterName },
+      ...{ nodeId, ringKey, clusterName, colocatedPrefixes: clusterName && 'bull:*:' },
       ...{ partitions: 1024, databases: 16, n: 3 },
     })),
     write: encodeIdentity,
     read: decodeIdentity,
-    errors: [IdentityError],
+    errors: [CodecError, IdentityError],
   }),
 ];

@@ -40,6 +40,7 @@ import {
   encodeIntroduction,
   encodeJoinRequest,
   encodeRingOffer,
+  type Introduction,
   type JoinRequest,
 } from '../../lib/cluster/membership/introduction.ts';
 import {
@@ -190,7 +191,13 @@ const states: readonly BallotState[] = [
   { version: 7, promised: ballot, accepted: { ballot, value: proposalOf(3) } },
 ];
 
-const settings = { clusterName: 'carts', partitions: 16, databases: 16, n: 3 };
+const settings = {
+  clusterName: 'carts',
+  partitions: 16,
+  databases: 16,
+  n: 3,
+  colocatedPrefixes: '',
+};
 const ringState = { tag: Buffer.alloc(8, 9), listsYou: true, removedYou: false };
 
 export const memberTargets: readonly FuzzTarget[] = [
@@ -202,7 +209,7 @@ export const memberTargets: readonly FuzzTarget[] = [
   },
   tamperProofTarget('challenge', [challenge], verifyChallenge),
   tamperProofTarget('response', [response], verifyResponse),
-  codecTarget('introduction', {
+  codecTarget<Introduction>('introduction', {
     values: [undefined, ringState].map((ring) => ({
       ...{
         info: sampleMemberInfo,
@@ -232,6 +239,14 @@ export const memberTargets: readonly FuzzTarget[] = [
         settings,
         given: ['databases'],
         replace: 'a node',
+        isOutdated: true,
+      },
+      {
+        id: memberId(1),
+        info: sampleMemberInfo,
+        settings: { ...settings, colocatedPrefixes: 'bull:*:' },
+        given: ['colocated-prefixes'],
+        replace: '',
       },
     ],
     write: encodeJoinRequest,

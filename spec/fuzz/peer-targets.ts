@@ -79,6 +79,10 @@ import {
 } from '../../lib/replication/reads/read-messages.ts';
 import { decodeFlush, encodeFlush } from '../../lib/replication/replicator/ring-flush.ts';
 import {
+  decodeDisplacedKeys,
+  encodeDisplacedKeys,
+} from '../../lib/replication/scans/cluster-slots.ts';
+import {
   decodeScan,
   decodeScanPage,
   encodeScan,
@@ -310,6 +314,11 @@ export const peerTargets: readonly FuzzTarget[] = [
     write: encodeScanPage,
     read: decodeScanPage,
     sized: scannedOf,
+  }),
+  codecTarget('displaced keys', {
+    values: [[], [{ slot: 16_383, count: 300 }]],
+    write: encodeDisplacedKeys,
+    read: decodeDisplacedKeys,
   }),
   codecTarget('transfer', {
     values: [

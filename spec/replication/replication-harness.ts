@@ -227,6 +227,7 @@ export class ReplicationTestNode {
       partitions,
       databases: 3,
       n: harness.n,
+      colocatedPrefixes: '',
     };
     const members = layout.members.map(memberOf);
     const ring = { layouts: [layout], reading: layout.version, pending: [], members };

@@ -13,8 +13,10 @@ import {
   ringRowNames,
   type StoredRingTable,
 } from '../../lib/cluster/membership/ring-rows.ts';
+import { KeyPlacement } from '../../lib/model/ring/key-placement.ts';
 import { encodeLayout, type Layout } from '../../lib/model/ring/layout.ts';
-import { partitionOf, slotOf } from '../../lib/model/ring/slots.ts';
+import { partitionOf } from '../../lib/model/ring/slots.ts';
+import { Config } from '../../lib/server/config/config.ts';
 import { keyFamilies, nodeMetadataKey } from '../../lib/storage/engine/keys.ts';
 import { rowBodyEnd, rowBodyStart } from '../../lib/storage/engine/row.ts';
 import type { RowChange } from '../../lib/storage/engine/storage.ts';
@@ -40,6 +42,8 @@ export interface LayoutTrackerOptions {
 
 /** Maximum sync time of a healthy disk. A node uses a layout only after syncing it. */
 const syncedWithinMs = 10;
+
+const placement = new KeyPlacement(new Config().text('colocated-prefixes'));
 
 export class LayoutTracker {
   readonly #ring: SimRing;
@@ -201,7 +205,7 @@ export class LayoutTracker {
   }
 
   ownerIdsIn({ n, owners, members, partitions }: Layout, key: string): string[] {
-    const first = n * partitionOf(slotOf(Buffer.from(key, 'latin1')), partitions);
+    const first = n * partitionOf(placement.slotOf(Buffer.from(key, 'latin1')), partitions);
     return [...owners.subarray(first, first + n)].map((index) => members[index] ?? '');
   }
 

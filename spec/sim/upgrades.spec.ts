@@ -220,6 +220,42 @@ describe('a mixed-version ring', () => {
     });
   }
 
+  describe('colocated prefixes', () => {
+    const prefixesOf = async (ring: SimRing, node: number) =>
+      Object.values((await ring.run(node, 'CONFIG', 'GET', 'colocated-prefixes')) as object);
+
+    for (const [creator, isUpgraded] of [
+      ['version 0.3.0', (node: number) => node > 0],
+      ['this build', (node: number) => node !== 1],
+    ] as const) {
+      it(`are absent if ${creator} creates a ring with members of both`, async () => {
+        const ring = await startRing(1, 3, isUpgraded);
+        expect(await prefixesOf(ring, 2)).to.deep.equal(['']);
+        for (let at = 0; at < 20; at += 1) await ring.run(at % 3, 'SET', `bull:a:${at}`, at);
+        for (let at = 0; at < 20; at += 1)
+          expect(await ring.run((at + 1) % 3, 'GET', `bull:a:${at}`)).to.equal(`${at}`);
+      });
+    }
+
+    it('cannot be given to a node that joins through version 0.3.0', async () => {
+      const ring = await startRing(1, 3, (node) => node === 3);
+      ring.reconfigured.set('n4', { 'colocated-prefixes': 'a:' });
+      await ring.time.run(ring.join(3, [0]));
+      expect(String(ring.at(3).startError)).to.contain('this ring was created with ""');
+    });
+  });
+
+  it('refuses version 0.3.0 as a new member once all members are upgraded', async () => {
+    let upgraded = 2;
+    const ring = await startRing(1, 3, (node) => node < upgraded);
+    upgraded = 3;
+    await ring.time.run(ring.stop(2));
+    await ring.time.run(ring.start(2));
+    await ring.time.advance(2000);
+    await ring.time.run(ring.join(3, [0]));
+    expect(String(ring.at(3).startError)).to.contain('upgrade the joining node');
+  });
+
   for (const [sender, coordinator] of [
     [current, old],
     [old, current],

@@ -14,7 +14,6 @@ import type {
   ClusterDeps,
   CommandDeps,
   HealthDeps,
-  KeyspaceDeps,
   ProcessView,
   Ring,
   RingChanges,
@@ -28,6 +27,7 @@ import { Session } from '../../lib/commands/session/session.ts';
 import { UserRegistry } from '../../lib/commands/session/users.ts';
 import { createContextCodec } from '../../lib/model/causal/context.ts';
 import { createInitialLayout } from '../../lib/model/ring/claim.ts';
+import { clusterPlacement } from '../../lib/model/ring/key-placement.ts';
 import { createSlotMap, type SlotMap } from '../../lib/model/ring/slot-map.ts';
 import {
   Bulk,
@@ -156,7 +156,7 @@ export class FakeNode {
     remove: failRingChange,
     plan: failRingChange,
   };
-  keysInSlot: KeyspaceDeps['keysInSlot'] = () => 0;
+  keysInSlot: (slot: number) => number = () => 0;
   /** When set, the node rejects commands with this error. */
   refusal: ReturnType<HealthDeps['refusal']>;
   outage: ReturnType<HealthDeps['outage']>;
@@ -253,7 +253,10 @@ export class FakeNode {
         },
         waits: createLocalWaits(system),
         contexts: createContextCodec(Buffer.alloc(16, 7), system.hashes),
-        keysInSlot: (slot) => this.keysInSlot(slot),
+        clusterSlots: {
+          count: async (slot) => this.keysInSlot(slot),
+          findDisplaced: async () => [],
+        },
         lastPurgedTimestamp: () => 0,
         prefetch: (keys) => this.prefetched.push(...keys.map(String)),
       },
@@ -267,6 +270,7 @@ export class FakeNode {
         ring: () => this.ring,
         report: failRingChange,
         members: { active: [0] },
+        placement: clusterPlacement,
         slotMap: () => this.slotMap,
         changes: this.changes,
         isMultiNode: this.coordinator.quorum().n > 1,

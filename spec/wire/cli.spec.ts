@@ -117,6 +117,13 @@ describe('the tool with a ring, which these tests change step by step', () => {
   };
   after(() => Promise.all(spares.map((node) => node.kill())));
 
+  it('names the key prefix that cross-group transactions keep sharing', async () => {
+    const shared = keys.slice(0, 30).map((key) => `jobs\u001b:${key}`);
+    const { client } = ring().node(0);
+    for (let at = 0; at < 20; at += 1) await client.multi().exists(shared).exec();
+    expect((await run('status')).stdout).to.match(/\n {2}jobs\\u001b: \(\d+\)\n.*hash tag/);
+  });
+
   it('reports a dead member and its hints, and waits until it has caught up', async () => {
     await ring().node(3).kill();
     await Promise.all(keys.map((key) => ring().node(0).client.set(key, key)));

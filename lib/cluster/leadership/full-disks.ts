@@ -7,7 +7,6 @@
  * data to it are refused before they execute. A single node is the simplest instance of that case.
  */
 
-import { slotOf } from '../../model/ring/slots.ts';
 import type { DiskSpace } from '../../storage/engine/disk-space.ts';
 import type { RingView } from './ring-view.ts';
 
@@ -29,7 +28,7 @@ export interface WriteCommand {
 
 export interface FullDisksOptions {
   readonly space: Pick<DiskSpace, 'isFull' | 'isExhausted' | 'fits'>;
-  readonly ring: Pick<RingView, 'self' | 'active' | 'n' | 'isDown' | 'coordinatorOf'>;
+  readonly ring: Pick<RingView, 'self' | 'active' | 'n' | 'isDown' | 'coordinatorOf' | 'placement'>;
   /** The write quorum of a database. */
   w(db: number): number;
   tombstones(): number;
@@ -86,7 +85,9 @@ export class FullDisks {
     if (writable < w(db)) return true;
     // A full coordinator is about to step down.
     if (writable >= w(0) && ring.active.length - writable < ring.n) return false;
-    return keys.some((key) => this.isFull(ring.coordinatorOf(slotOf(key)) ?? ring.self));
+    return keys.some((key) =>
+      this.isFull(ring.coordinatorOf(ring.placement.slotOf(key)) ?? ring.self),
+    );
   }
 
   #countWritable(): number {

@@ -5,6 +5,7 @@
  */
 
 import { Deferred } from '../../base/maybe-promise.ts';
+import type { KeyPlacement } from '../../model/ring/key-placement.ts';
 import type { Layout } from '../../model/ring/layout.ts';
 import { type ActiveLayouts, PreferenceLists } from '../../model/ring/preference-list.ts';
 import { partitionOf } from '../../model/ring/slots.ts';
@@ -42,6 +43,7 @@ export interface RingViewDeps {
 
 export class RingView {
   readonly self: number;
+  readonly placement: KeyPlacement;
   readonly #topology: Topology;
   readonly #deps: RingViewDeps;
   readonly #members: Member[] = [];
@@ -61,6 +63,7 @@ export class RingView {
 
   constructor(topology: Topology, deps: RingViewDeps) {
     this.#topology = topology;
+    this.placement = topology.placement;
     this.#deps = deps;
     this.self = this.#assignNumber(topology.selfId);
     this.#lists = this.#makeLists();

@@ -5,18 +5,20 @@
  *                 text: member expected at the receiver's address | text: host that was dialled
  *   offer         u8 2 | varint length | identity, with the receiver's node id | ring
  *   join          u8 2 | id (20) | member info | settings: text, varints partitions, databases, n
- *                 | u8 bitmask of explicit settings, plus `versionBits` and `newFormatsBit`
- *                 | text: the member to replace
+ *                 | u8 bitmask of explicit settings, plus `versionBits` and `upgradedBit`
+ *                 | text: the member to replace | text: colocated prefixes, only if they are explicit
  *
  * The ring tag identifies a ring without revealing its key.
  */
 
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
+import { decodeLossless, encodeLossless } from '../../base/lossless-utf8.ts';
 import type { Hashes } from '../../base/runtime/interfaces.ts';
 import { type MemberInfo, readMemberInfo, writeMemberInfo } from '../gossip/member-info.ts';
 import type { PeerId } from '../transport/transport.ts';
 import {
+  checkRingSettings,
   decodeIdentity,
   encodeIdentity,
   nodeIdBytes,
@@ -31,6 +33,8 @@ export interface Introduction {
   readonly info: MemberInfo;
   /** True if the sender is configured to create a ring. */
   readonly bootstrap: boolean;
+  /** True if the sender runs 0.3.0. */
+  readonly isOutdated?: boolean;
   /** Undefined if the sender has no ring yet. */
   readonly ring: RingStatus | undefined;
   /**
@@ -61,13 +65,19 @@ export interface JoinRequest {
   readonly given: readonly string[];
   /** Name or ID of the dead member to replace, or an empty string. */
   readonly replace: string;
+  /** True if the joining node runs 0.3.0. */
+  readonly isOutdated?: boolean;
 }
 
 const format = 2;
 const tagBytes = 8;
 /** Version 0.3.0 admits a node only if its request has these bits, which rule out older releases. */
 const versionBits = 128 | 64 | 32;
+/** Set by 0.4.0 and later, in a join request and among the flags of an introduction. */
+const upgradedBit = 16;
 const flags = { bootstrap: 1, inRing: 2, listsYou: 4, removedYou: 8 } as const;
+/** The directives of a join request's bitmask, in the order of their bits. */
+const maskedDirectives = ['cluster-name', 'partitions', 'databases', 'quorum'] as const;
 
 export function ringTagOf(ringKey: Buffer, hashes: Hashes): Buffer {
   return hashes.sha256(ringKey).subarray(0, tagBytes);
@@ -78,7 +88,8 @@ export function encodeIntroduction(introduction: Introduction): Buffer {
   const writer = new ByteWriter(96)
     .byte(format)
     .byte(
-      (bootstrap ? flags.bootstrap : 0) |
+      (introduction.isOutdated ? 0 : upgradedBit) |
+        (bootstrap ? flags.bootstrap : 0) |
         (ring === undefined ? 0 : flags.inRing) |
         (ring?.listsYou === true ? flags.listsYou : 0) |
         (ring?.removedYou === true ? flags.removedYou : 0),
@@ -108,7 +119,8 @@ export function decodeIntroduction(bytes: Buffer): Introduction {
   const expectedMember = reader.bytes(reader.varint()).toString();
   const yourHost = reader.bytes(reader.varint()).toString();
   reader.expectEnd();
-  return { info, bootstrap: (bits & flags.bootstrap) !== 0, ring, expectedMember, yourHost };
+  const bootstrap = (bits & flags.bootstrap) !== 0;
+  return { info, bootstrap, ring, expectedMember, yourHost, ...outdatedIn(bits) };
 }
 
 export function encodeRingOffer({ identity, ring }: RingMembership): Buffer {
@@ -133,18 +145,22 @@ export function decodeRingOffer(bytes: Buffer): RingMembership {
 
 export function encodeJoinRequest(request: JoinRequest): Buffer {
   const { id, info, settings, given, replace } = request;
-  const bits = ringDirectives.map((name, at) => (given.includes(name) ? 1 << at : 0));
+  const bits = maskedDirectives.map((name, at) => (given.includes(name) ? 1 << at : 0));
   const { clusterName, partitions, databases, n } = settings;
   const writer = new ByteWriter(128).byte(format).bytes(Buffer.from(id, 'hex'));
   writeMemberInfo(writer, info);
-  return writer
+  writer
     .lengthPrefixed(Buffer.from(clusterName))
     .varint(partitions)
     .varint(databases)
     .varint(n)
-    .byte(bits.reduce((mask, bit) => mask | bit, versionBits))
-    .lengthPrefixed(Buffer.from(replace))
-    .finish();
+    .byte(
+      bits.reduce((mask, bit) => mask | bit, versionBits | (request.isOutdated ? 0 : upgradedBit)),
+    )
+    .lengthPrefixed(Buffer.from(replace));
+  if (given.includes('colocated-prefixes'))
+    writer.lengthPrefixed(encodeLossless(settings.colocatedPrefixes));
+  return writer.finish();
 }
 
 /** Throws a `CodecError` on malformed input. */
@@ -158,10 +174,29 @@ export function decodeJoinRequest(bytes: Buffer): JoinRequest {
   const [partitions, databases, n] = [reader.varint(), reader.varint(), reader.varint()];
   const mask = reader.byte();
   const replace = text();
+  const given: string[] = maskedDirectives.filter((_, at) => (mask & (1 << at)) !== 0);
+  if (!reader.isAtEnd) given.push('colocated-prefixes');
+  const colocatedPrefixes = reader.isAtEnd ? '' : decodeLossless(reader.bytes(reader.varint()));
   reader.expectEnd();
-  const given = ringDirectives.filter((_, at) => (mask & (1 << at)) !== 0);
-  const settings = { clusterName, partitions, databases, n };
-  return { id, info, settings, given, replace };
+  const settings = { clusterName, partitions, databases, n, colocatedPrefixes };
+  return { id, info, settings, given, replace, ...outdatedIn(mask) };
+}
+
+function outdatedIn(bits: number): { readonly isOutdated?: true } {
+  return (bits & upgradedBit) === 0 ? { isOutdated: true } : {};
+}
+
+/**
+ * Lists the explicit settings for a join request to this member. One that runs 0.3.0 has no colocated
+ * prefixes and cannot check them, so this function does. Throws an `IdentityError`.
+ */
+export function directivesToCheck(
+  { isOutdated }: Introduction,
+  settings: RingSettings,
+  isGiven: (directive: string) => boolean,
+): readonly string[] {
+  if (isOutdated) checkRingSettings({ ...settings, colocatedPrefixes: '' }, settings, isGiven);
+  return (isOutdated ? maskedDirectives : ringDirectives).filter((name) => isGiven(name));
 }
 
 function checkFormat(reader: ByteReader): void {

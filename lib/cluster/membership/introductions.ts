@@ -146,12 +146,14 @@ export class Introductions {
   /**
    * Exchanges introductions with the peer. Resolves once the current phase has processed the reply.
    */
-  exchange(peer: PeerId): Deferred<void> {
+  exchange(peer: PeerId): Deferred<Introduction> {
     const body = encodeIntroduction(this.#current.introduction(peer, this.#connected.get(peer)));
     return this.#transport
       .call(peer, peerKinds.introduce, body, introductionTimeoutMs)
       .then((reply) => {
-        this.#current.onIntroduction(peer, decodeIntroduction(reply), this.#connected.get(peer));
+        const introduction = decodeIntroduction(reply);
+        this.#current.onIntroduction(peer, introduction, this.#connected.get(peer));
+        return introduction;
       });
   }
 

@@ -24,6 +24,8 @@ import type { RingChanges, RingChangesDeps } from './ring-changes.ts';
 export interface JoinAdmissionDeps extends Omit<RingChangesDeps, 'consensus'> {
   readonly transport: Transport;
   readonly changes: RingChanges;
+  /** True if the ring may hold data that 0.3.0 cannot read. */
+  isUpgraded(): boolean;
 }
 
 interface Candidate {
@@ -94,7 +96,8 @@ export class JoinAdmission {
     this.#addCandidate({ id: request.id, ...info }, replaces);
     const proposer = this.#proposer();
     if (from === request.id && proposer !== topology.selfId) {
-      const body = encodeJoinRequest({ ...request, info });
+      // The settings have been checked, and a proposer that runs 0.3.0 does not know them all.
+      const body = encodeJoinRequest({ ...request, info, given: [] });
       return transport.call(proposer, peerKinds.joinRing, body, forwardTimeoutMs).then(
         () => emptyBytes,
         (error: unknown) => {
@@ -109,8 +112,10 @@ export class JoinAdmission {
     return emptyBytes;
   }
 
-  #validateRequest({ id, settings, given }: JoinRequest): void {
+  #validateRequest({ id, settings, given, isOutdated }: JoinRequest): void {
     const { topology } = this.#deps;
+    if (isOutdated && (topology.placement.hasPatterns || this.#deps.isUpgraded()))
+      throw new RedisError('ERR this ring runs version 0.4.0 or later: upgrade the joining node');
     if (topology.isRemoved(id)) {
       throw new RedisError(
         'ERR this node was removed from its ring: restart it with an empty data directory',

@@ -34,7 +34,7 @@ import type { Topology } from './topology.ts';
 
 export interface MemberConnectorOptions {
   info(): MemberInfo;
-  introduce(peer: PeerId): Deferred<void>;
+  introduce(peer: PeerId): Deferred<unknown>;
   /** True if this node is abandoning its ring to join another. */
   isJoining(): boolean;
 }

@@ -40,6 +40,8 @@ export interface MembershipOptions
   /** Called for each incoming ping. The callback must decode it and call `applyPing`. */
   onPing(member: number, body: Buffer, sentAfterMs: number): void;
   numberOf(id: PeerId): number | undefined;
+  /** True if all members run 0.4.0 or later. */
+  readonly isUpgraded: () => boolean;
   /** Called when peers report that this node's disk has been rolled back. */
   onDiskRollback(): void;
   /** Called when a member's gossiped state changes. */
@@ -139,6 +141,7 @@ export class Membership {
       ...sharedDeps,
       transport,
       changes,
+      isUpgraded: options.isUpgraded,
     });
   }
 

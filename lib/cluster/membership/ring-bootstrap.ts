@@ -32,11 +32,10 @@ import {
   IdentityError,
   nodeIdBytes,
   type RingSettings,
-  ringDirectives,
   ringKeyBytes,
 } from './identity.ts';
 import { IdentityBackup } from './identity-backup.ts';
-import { encodeJoinRequest, type JoinRequest } from './introduction.ts';
+import { directivesToCheck, encodeJoinRequest, type JoinRequest } from './introduction.ts';
 import { Introductions } from './introductions.ts';
 import { MemberConnector, singleNodeHost } from './member-connector.ts';
 import { MetadataLostError } from './mirrored-rows.ts';
@@ -223,13 +222,15 @@ export class RingBootstrap {
     if (peer === undefined)
       throw new RedisError(`ERR no node with this cluster-name is reachable at ${name}`);
     const { settings, isGiven } = this.#options;
-    const given = ringDirectives.filter((directive) => isGiven(directive));
-    const info = this.#memberInfo(topology.selfId);
-    const request = { id: topology.selfId, info, settings, given, replace };
-    await this.#join(peer, request).then(undefined, (error: unknown) => {
-      if (!(error instanceof PeerError)) throw error;
-      throw new RedisError(error.code === 'refused' ? error.message : `ERR ${error.message}`);
-    });
+    try {
+      const given = directivesToCheck(await this.#introductions.exchange(peer), settings, isGiven);
+      const info = this.#memberInfo(topology.selfId);
+      await this.#join(peer, { id: topology.selfId, info, settings, given, replace });
+    } catch (error) {
+      if (!(error instanceof PeerError || error instanceof IdentityError)) throw error;
+      const isRefused = error instanceof PeerError && error.code === 'refused';
+      throw new RedisError(isRefused ? error.message : `ERR ${error.message}`);
+    }
     await deleteStoredRing(this.#store, name, this.#deps.system);
   }
 

@@ -44,10 +44,14 @@ import {
   type Identity,
   IdentityError,
   type RingSettings,
-  ringDirectives,
   ringKeyBytes,
 } from './identity.ts';
-import { type Introduction, type JoinRequest, ringTagOf } from './introduction.ts';
+import {
+  directivesToCheck,
+  type Introduction,
+  type JoinRequest,
+  ringTagOf,
+} from './introduction.ts';
 import type { MembershipPhase } from './introductions.ts';
 import { type RingMembership, saveRing, saveSeeds } from './ring-rows.ts';
 import { newestLayoutOf } from './ring-table.ts';
@@ -64,7 +68,7 @@ export interface RingFormationOptions extends SeedsOptions {
   /**
    * Exchanges introductions with a peer. Resolves after `onIntroduction` has processed the reply.
    */
-  introduce(peer: PeerId): Deferred<void>;
+  introduce(peer: PeerId): Deferred<unknown>;
   discover(peer: PeerId, request: DiscoveryRequest): Deferred<DiscoveryReply>;
   /** Asks a member to admit this node. Rejects with the member's RESP error if it refuses. */
   join(peer: PeerId, request: JoinRequest): Deferred<unknown>;
@@ -208,7 +212,7 @@ export class RingFormation implements MembershipPhase {
       return;
     }
     if (ring !== undefined && !ring.listsYou && this.#seeds.has(peer)) {
-      this.#join(peer);
+      this.#join(peer, introduction);
       return;
     }
     if (isNew && this.#canCreateRing()) this.refresh();
@@ -246,10 +250,16 @@ export class RingFormation implements MembershipPhase {
    * Asks a member for admission. A configuration error aborts startup, while transient errors are
    * retried.
    */
-  #join(peer: PeerId): void {
+  #join(peer: PeerId, introduction: Introduction): void {
     if (this.#chosen !== undefined) return;
     const { settings, isGiven, replace } = this.#options;
-    const given = ringDirectives.filter((name) => isGiven(name));
+    let given: readonly string[];
+    try {
+      given = directivesToCheck(introduction, settings, isGiven);
+    } catch (error) {
+      this.done.reject(error);
+      return;
+    }
     const info = this.#options.info();
     const request = { id: this.#id, info, settings, given, replace };
     const admitted = (): void => {
@@ -304,7 +314,9 @@ export class RingFormation implements MembershipPhase {
 
   #createRing(): void {
     const { random, hashes, log } = this.#system;
-    const { settings, nodeId, expectedNodes } = this.#options;
+    const { nodeId, expectedNodes } = this.#options;
+    const settings = this.#settingsForMembers();
+    if (settings === undefined) return;
     const ringKey = random.bytes(ringKeyBytes);
     const identity: Identity = { ...settings, nodeId, ringKey };
     const { host: announced, ...info } = this.#options.info();
@@ -321,6 +333,15 @@ export class RingFormation implements MembershipPhase {
       () => log.notice('founded a ring', { ...settings, members: members.length, id: this.#id }),
       () => undefined,
     );
+  }
+
+  /** A ring with a member that runs 0.3.0 can have no colocated prefixes, so it lacks the default ones. */
+  #settingsForMembers(): RingSettings | undefined {
+    const { isGiven, settings } = this.#options;
+    if (!this.#seeds.hasOutdatedMember() || settings.colocatedPrefixes === '') return settings;
+    if (!isGiven('colocated-prefixes')) return { ...settings, colocatedPrefixes: '' };
+    this.done.reject(new IdentityError('colocated-prefixes is set, but a seed runs version 0.3.0'));
+    return undefined;
   }
 
   /** Commits to a ring and persists it. Both creating and joining go through this method. */

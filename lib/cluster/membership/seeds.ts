@@ -176,6 +176,10 @@ export class Seeds {
     });
   }
 
+  hasOutdatedMember(): boolean {
+    return this.peers().some((id) => this.#introductions.get(id)?.isOutdated === true);
+  }
+
   /** The reasons why this node cannot create the ring yet. */
   missing(): readonly string[] {
     const { expectedNodes } = this.#options;

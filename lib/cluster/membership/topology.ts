@@ -19,6 +19,7 @@
 
 import { andThen, type Deferred, type MaybePromise, noop } from '../../base/maybe-promise.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
+import { KeyPlacement } from '../../model/ring/key-placement.ts';
 import type { Layout } from '../../model/ring/layout.ts';
 import { partitionsOwned } from '../../model/ring/preference-list.ts';
 import type { Store } from '../../storage/engine/store.ts';
@@ -44,6 +45,7 @@ const unknown: LayoutProgress = { adopted: 0, complete: 0, reading: 0, oldest: 0
 export class Topology {
   #identity: Identity;
   readonly selfId: PeerId;
+  readonly placement: KeyPlacement;
   readonly #store: Store;
   readonly #system: System;
   readonly #peers = new Map<PeerId, LayoutProgress>();
@@ -73,6 +75,7 @@ export class Topology {
     this.#system = system;
     this.#identity = identity;
     this.selfId = identity.nodeId.toString('hex');
+    this.placement = new KeyPlacement(identity.colocatedPrefixes);
     this.#table = ring;
     this.#nextTable = ring;
     this.#completeBefore = Math.min(this.oldest.version, this.newest.version - 1);

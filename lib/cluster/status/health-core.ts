@@ -2,9 +2,17 @@
 
 import { countOf } from '../../base/units.ts';
 import type { Layout } from '../../model/ring/layout.ts';
-import type { HealthVerdict, NodeReport, PartitionHealth, RingReport } from './ring-report.ts';
+import type {
+  HealthVerdict,
+  NodeReport,
+  PartitionHealth,
+  RingReport,
+  SharedPrefix,
+} from './ring-report.ts';
 
 const maxSummaryItems = 3;
+const maxSharedPrefixes = 5;
+const minSharedTransactions = 20;
 
 export function isResponding({ state }: NodeReport): boolean {
   return state !== 'down' && state !== 'unreachable';
@@ -60,6 +68,20 @@ export function judgeHealth(report: RingReport): HealthVerdict {
     problems,
     restartBlockers: [...faults, ...activities, ...findUnknownHints(report)],
   };
+}
+
+/** Returns the key prefixes that cross-group transactions keep sharing, most frequent first. */
+export function findSharedPrefixes({ nodes }: RingReport): readonly SharedPrefix[] {
+  const totals = new Map<string, number>();
+  for (const { prefix, transactions } of nodes.flatMap(
+    ({ vitals }) => vitals?.crossGroupPrefixes ?? [],
+  ))
+    totals.set(prefix, (totals.get(prefix) ?? 0) + transactions);
+  return [...totals]
+    .map(([prefix, transactions]) => ({ prefix, transactions }))
+    .filter(({ transactions }) => transactions >= minSharedTransactions)
+    .sort((a, b) => b.transactions - a.transactions)
+    .slice(0, maxSharedPrefixes);
 }
 
 /** Adds up the partition transfers of all nodes. */

@@ -6,6 +6,7 @@
  *            | varints ringVersion, unreachableMembers, hints, pendingPartitions
  *            | optional: u48 elections | u48 incompleteLoads | varint term
  *            | optional: varint count | worker*
+ *            | optional: varint count | (key prefix | u48 transactions)*
  *   worker = name | u8 state | u48 rounds | u48 1 + age of the last round in ms, or 0 | lastError
  *   flags  = 1 isChanging | 2 hasLayoutConflict | 4 isDiskFull | 8 servesReplicas
  *
@@ -14,7 +15,7 @@
 
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
-import type { NodeVitals, WorkerReport } from './ring-report.ts';
+import type { NodeVitals, SharedPrefix, WorkerReport } from './ring-report.ts';
 
 const vitalsFormat = 1;
 const workerStates = ['idle', 'scheduled', 'running'] as const;
@@ -45,6 +46,9 @@ export function encodeVitals(vitals: NodeVitals): Buffer {
     writer.lengthPrefixed(Buffer.from(name)).byte(workerStates.indexOf(state)).u48(rounds);
     writer.u48((lastRoundAgeMs ?? -1) + 1).lengthPrefixed(Buffer.from(lastError));
   }
+  writer.varint(vitals.crossGroupPrefixes.length);
+  for (const { prefix, transactions } of vitals.crossGroupPrefixes)
+    writer.lengthPrefixed(Buffer.from(prefix)).u48(transactions);
   return writer.finish();
 }
 
@@ -68,6 +72,7 @@ export function decodeVitals(bytes: Buffer): NodeVitals {
     incompleteLoads: reader.isAtEnd ? 0 : reader.u48(),
     term: reader.isAtEnd ? 0 : reader.varint(),
     workers: readWorkers(reader),
+    crossGroupPrefixes: readPrefixes(reader),
     isChanging: (flags & 1) !== 0,
     hasLayoutConflict: (flags & 2) !== 0,
     isDiskFull: (flags & 4) !== 0,
@@ -92,6 +97,13 @@ function readWorkers(reader: ByteReader): readonly WorkerReport[] {
     });
   }
   return workers;
+}
+
+function readPrefixes(reader: ByteReader): readonly SharedPrefix[] {
+  const prefixes: SharedPrefix[] = [];
+  for (let left = reader.isAtEnd ? 0 : reader.varint(); left > 0; left -= 1)
+    prefixes.push({ prefix: readText(reader), transactions: reader.u48() });
+  return prefixes;
 }
 
 function readText(reader: ByteReader): string {

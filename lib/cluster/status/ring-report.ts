@@ -28,6 +28,13 @@ export interface NodeVitals {
   readonly servesReplicas: boolean;
   /** The node's background tasks, by name. Empty if it runs 0.3.0. */
   readonly workers: readonly WorkerReport[];
+  /** The most frequent key prefixes of its cross-group transactions in the last 5 to 10 minutes. */
+  readonly crossGroupPrefixes: readonly SharedPrefix[];
+}
+
+export interface SharedPrefix {
+  readonly prefix: string;
+  readonly transactions: number;
 }
 
 /** The public form of `WorkerStatus` (base/runtime/interfaces.ts). */

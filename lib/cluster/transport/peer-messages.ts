@@ -123,6 +123,8 @@ export const peerMessages = {
   /** Counts the receiver's records of a database. */
   count: foreground(15, 'read'),
   randomKey: foreground(16, 'read'),
+  /** Asks where the receiver stores keys of a Redis Cluster slot (cluster-slots.ts). */
+  displacedKeys: foreground(42, 'read'),
   /** Asks for the receiver's version of a key, and its hints for the key. */
   explain: foreground(19, 'read'),
   /** Requests the receiver's Merkle hashes for a set of slots. */

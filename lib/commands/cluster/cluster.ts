@@ -33,7 +33,7 @@ function requireClusterMode(handler: Handler): Handler {
 const countKeysInSlot: Handler = ({ deps }, args) => {
   const slot = parseClampedInteger(argument(args, 2));
   if (!isSlot(slot)) throw new RedisError('ERR Invalid slot');
-  return deps.keyspace.keysInSlot(slot);
+  return deps.keyspace.clusterSlots?.count(slot) ?? 0;
 };
 
 function isSlot(slot: number): boolean {
@@ -49,20 +49,25 @@ const getKeysInSlot: Handler = (call, args) => {
   return keysInSlot(call, slot, count);
 };
 
-/** Keys are stored in slot order, so a slot is a contiguous range of SCAN cursors. */
 async function keysInSlot(
-  { coordinator }: CommandContext,
+  { coordinator, deps }: CommandContext,
   slot: number,
   count: number,
 ): Promise<Reply> {
-  const end = BigInt(slot + 1) << 32n;
   const found: Buffer[] = [];
-  let cursor = BigInt(slot) << 32n;
-  do {
-    const page = await coordinator.scan(0, cursor, Math.min(count, maxScanPageKeys));
-    for (const key of page.keys) if (slotOf(key) === slot) found.push(key);
-    cursor = page.cursor;
-  } while (cursor !== 0n && cursor < end && found.length < count);
+  // Keys are stored in slot order, so a slot is a contiguous range of SCAN cursors.
+  const search = async (stored: number, pageKeys: number, scope?: 'whole ring'): Promise<void> => {
+    const end = BigInt(stored + 1) << 32n;
+    for (let cursor = BigInt(stored) << 32n; cursor < end && found.length < count; ) {
+      const page = await coordinator.scan(0, cursor, pageKeys, scope);
+      for (const key of page.keys)
+        if (slotOf(key) === slot && deps.cluster.placement.slotOf(key) === stored) found.push(key);
+      cursor = page.cursor === 0n ? end : page.cursor;
+    }
+  };
+  await search(slot, Math.min(count, maxScanPageKeys));
+  for (const displaced of (await deps.keyspace.clusterSlots?.findDisplaced(slot)) ?? [])
+    await search(displaced.slot, maxScanPageKeys, 'whole ring');
   return found.slice(0, count);
 }
 

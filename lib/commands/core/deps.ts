@@ -17,6 +17,7 @@ import type { MasterElection } from '../../cluster/sentinel/master-election.ts';
 import type { ImportReport, RingReport } from '../../cluster/status/ring-report.ts';
 import type { ContextCodec } from '../../model/causal/context.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
+import type { KeyPlacement } from '../../model/ring/key-placement.ts';
 import type { TransferPlan } from '../../model/ring/layout-changes.ts';
 import type { SlotMap } from '../../model/ring/slot-map.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
@@ -25,6 +26,7 @@ import type { MemoryLimit } from '../../replication/eviction/memory-limit.ts';
 import type { DataSize } from '../../replication/eviction/policy.ts';
 import type { Coordinator } from '../../replication/operations/coordinator.ts';
 import type { UnackedPops } from '../../replication/pops/unacked-pops.ts';
+import type { ClusterSlots } from '../../replication/scans/cluster-slots.ts';
 import type { TransactionManager } from '../../replication/transactions/transaction.ts';
 import type { SaveManager } from '../../storage/dumps/saves.ts';
 import type { DataFiles } from '../../storage/engine/storage.ts';
@@ -92,8 +94,8 @@ export interface KeyspaceDeps {
    */
   readonly unackedPops: Pick<UnackedPops, 'fromReceipt'>;
   readonly contexts: ContextCodec;
-  /** Returns the number of keys that this node stores in a slot of database 0. */
-  keysInSlot(slot: number): MaybePromise<number>;
+  /** Defined only with `cluster-enabled yes`. */
+  readonly clusterSlots: Pick<ClusterSlots, 'count' | 'findDisplaced'> | undefined;
   /**
    * Returns the last timestamp of a deleted key whose tombstone was purged immediately, as on a
    * single node. Otherwise returns 0.
@@ -110,6 +112,7 @@ export interface ClusterDeps {
   /** Gathers the state of all members. */
   report(): MaybePromise<RingReport>;
   readonly members: Pick<RingView, 'active'>;
+  readonly placement: KeyPlacement;
   /** True if the ring has more than one member. The value changes as nodes join and leave. */
   readonly isMultiNode: boolean;
   /** The slot map for cluster clients; the same object until it changes. */

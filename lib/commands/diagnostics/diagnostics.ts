@@ -8,7 +8,7 @@ import {
 } from '../../base/maybe-promise.ts';
 import type { Clock, System } from '../../base/runtime/interfaces.ts';
 import type { TimeSpan, WaitReason, WaitTracker } from '../../base/runtime/wait-tracker.ts';
-import { slotOf } from '../../model/ring/slots.ts';
+import type { KeyPlacement } from '../../model/ring/key-placement.ts';
 import { PreparedReply, type Reply, SimpleString } from '../../redis/resp/reply.ts';
 import type { Transaction } from '../../replication/transactions/transaction.ts';
 import type { CommandMetadata } from '../metadata/command-metadata.ts';
@@ -42,6 +42,7 @@ interface DiagnosticsDependencies {
   readonly settings: Settings;
   readonly system: System;
   readonly longWaits: WaitTracker;
+  readonly placement: KeyPlacement;
 }
 
 export class Diagnostics {
@@ -49,6 +50,7 @@ export class Diagnostics {
   readonly clock: Clock;
   readonly #slowLog: SlowLog;
   readonly #longWaits: WaitTracker;
+  readonly #placement: KeyPlacement;
   #captures = new RequestCapture();
   #tracksLatency = true;
   /** Maps each MONITOR client to the function that removes its `onDisconnect` listener. */
@@ -59,11 +61,12 @@ export class Diagnostics {
   #pendingSlow: PendingCommand[] = [];
   #flushedAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor({ settings, system, longWaits }: DiagnosticsDependencies) {
+  constructor({ settings, system, longWaits, placement }: DiagnosticsDependencies) {
     this.#slowLog = new SlowLog(settings, longWaits);
     this.latency = new LatencyMonitor(settings);
     this.clock = system.clock;
     this.#longWaits = longWaits;
+    this.#placement = placement;
     const configure = (): void => {
       this.#tracksLatency = settings.number('latency-tracking') === 1;
       this.#captures = new RequestCapture({
@@ -193,7 +196,8 @@ export class Diagnostics {
 
   /** Adds a command to the slow log. `args` are retained, so they must not be borrowed buffers. */
   log(entry: MeasuredCommand, session: Session, args: readonly Buffer[], time: TimeSpan): void {
-    const waits = this.#longWaits.during(time, entry.keysOf(args).map(slotOf));
+    const slots = entry.keysOf(args).map((key) => this.#placement.slotOf(key));
+    const waits = this.#longWaits.during(time, slots);
     const loggedArgs = [...redactPasswords(entry, args), ...formatWaits(waits)];
     const agoMs = this.clock.monotonicMs() - time.untilMs;
     const atMs = this.clock.wallMs() - agoMs;

@@ -127,7 +127,12 @@ export class Dispatcher implements Dispatch {
       routingVersion: () => cluster.routingVersion(),
     });
     this.statistics.onUncertain = () => this.notifier.reportPossibleMiss('uncertainWrite');
-    this.diagnostics = new Diagnostics({ system, settings, longWaits: deps.metrics.longWaits });
+    this.diagnostics = new Diagnostics({
+      system,
+      settings,
+      longWaits: deps.metrics.longWaits,
+      placement: deps.cluster.placement,
+    });
   }
 
   prefetch(requests: readonly (readonly Buffer[])[]): void {
@@ -256,7 +261,7 @@ export class Dispatcher implements Dispatch {
   ): MaybePromise<Reply> {
     const keys = entry.keysOf(args);
     const isStrict = session.strict ?? this.#coordinator.quorum(session.db).strict;
-    const route = orderingClassOf(entry, args, keys, this.#deps.cluster.routingVersion(), isStrict);
+    const route = orderingClassOf(entry, args, keys, this.#deps.cluster, isStrict);
     session.inFlight ??= new KeysInFlight();
     const { inFlight } = session;
     const predecessors = inFlight.barrierFor(route, keys);

@@ -70,6 +70,6 @@ export function recordWriteForWait(
   const client = session.caller ?? session;
   session.keyEffects?.push('write');
   if (!deps.cluster.isMultiNode || client.isRemote) return;
-  client.written ??= new WrittenKeys();
+  client.written ??= new WrittenKeys(deps.cluster.placement);
   client.written.recordWrite(db, key, w ?? coordinator.quorum(db).w);
 }

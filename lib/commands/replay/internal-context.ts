@@ -31,6 +31,7 @@ export function createInternalContext(
       system: deps.system,
       settings: deps.settings,
       longWaits: deps.metrics.longWaits,
+      placement: deps.cluster.placement,
     }),
     coordinator: deps.keyspace.coordinator,
     batched: false,

@@ -16,7 +16,7 @@
 
 import { ChainedHashTable, type HashTableItem } from '../../base/chained-hash-table.ts';
 import { addListener, Deferred, type Listener } from '../../base/maybe-promise.ts';
-import { slotOf } from '../../model/ring/slots.ts';
+import type { KeyPlacement } from '../../model/ring/key-placement.ts';
 import type { AccessPath } from '../metadata/command-metadata.ts';
 
 /** Commands with the same access path and routing version cannot overtake each other. */
@@ -35,13 +35,20 @@ interface RoutedCommand {
   pathOf(args: readonly Buffer[]): AccessPath;
 }
 
+interface Routing {
+  readonly placement: KeyPlacement;
+  routingVersion(): number;
+}
+
 export function orderingClassOf(
   entry: RoutedCommand,
   args: readonly Buffer[],
   keys: readonly Buffer[],
-  routingVersion: number,
+  routing: Routing,
   isStrict: boolean,
 ): OrderingClass {
+  const { placement } = routing;
+  const routingVersion = routing.routingVersion();
   const path = entry.isScript ? 'transaction' : entry.pathOf(args);
   // Concurrent quorum reads can ask different owners, so the later one can return the older value.
   if (path === 'read') return { path, routingVersion, isUnique: isStrict, isRead: true };
@@ -50,8 +57,8 @@ export function orderingClassOf(
     return { path, routingVersion, isUnique: true, isRead: false };
   const [first] = keys;
   // The route of a command on several slots depends on all of them.
-  const slot = first !== undefined && keys.length > 1 ? slotOf(first) : undefined;
-  const isUnique = slot !== undefined && keys.some((key) => slotOf(key) !== slot);
+  const slot = first !== undefined && keys.length > 1 ? placement.slotOf(first) : undefined;
+  const isUnique = slot !== undefined && keys.some((key) => placement.slotOf(key) !== slot);
   return { path, routingVersion, isUnique, isRead: !entry.mayWrite };
 }
 

@@ -9,7 +9,8 @@
  */
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { slotCount, slotOf } from '../../model/ring/slots.ts';
+import type { KeyPlacement } from '../../model/ring/key-placement.ts';
+import { slotCount } from '../../model/ring/slots.ts';
 import type { Coordinator } from '../../replication/operations/coordinator.ts';
 import type { DatabaseKey } from '../../replication/transactions/transaction.ts';
 
@@ -30,6 +31,11 @@ export class WrittenKeys {
   #minW = Number.POSITIVE_INFINITY;
   /** Write counter, used to discard the results of polls that started before a later write. */
   #writes = 0;
+  readonly #placement: KeyPlacement;
+
+  constructor(placement: KeyPlacement) {
+    this.#placement = placement;
+  }
 
   /** Records the start of a write with write quorum `w`. The key buffer is borrowed. */
   recordWrite(db: number, key: Buffer, w: number): void {
@@ -97,7 +103,7 @@ export class WrittenKeys {
     membersCount: number,
   ): Promise<void> {
     const writes = this.#writes;
-    const slotsOfKeys = texts.map((text) => slotOf(parseKey(text).key));
+    const slotsOfKeys = texts.map((text) => this.#placement.slotOf(parseKey(text).key));
     const slots = [...new Set(slotsOfKeys)].sort((a, b) => a - b);
     const counts = await coordinator.countSlotReplicas(slots, this.#minW);
     if (writes !== this.#writes) return;

@@ -60,7 +60,7 @@ async function start(
       pending = [];
     }
     const keys = entry.keysOf(args);
-    const route = orderingClassOf(entry, args, keys, deps.cluster.routingVersion(), false);
+    const route = orderingClassOf(entry, args, keys, deps.cluster, false);
     const barrier = overlaps ? inFlight?.barrierFor(route, keys) : undefined;
     // Wait here, so that nothing after the batch starts until all of its commands have started.
     if (barrier !== undefined) await barrier;

@@ -3,6 +3,8 @@
  * modulo 16384. If the key has a hash tag (non-empty text between the first `{` and the next `}`),
  * only the tag is hashed. Each of the Q partitions is a range of 16384/Q slots (Dynamo 6.2,
  * strategy 3).
+ *
+ * A ring may store a key in another slot than this one (key-placement.ts).
  */
 import { assert } from '../../base/assert.ts';
 
@@ -17,6 +19,7 @@ const crcTable = new Uint16Array(256).map((_, byte) => {
   return crc;
 });
 
+/** Returns the slot that Redis Cluster assigns to the key. */
 export function slotOf(key: Buffer): number {
   let crc = 0;
   for (let at = 0; at < key.length; at += 1) {
@@ -29,12 +32,26 @@ export function slotOf(key: Buffer): number {
 
 /** Returns the slot of a key whose first `{` is at `start - 1`. */
 function slotOfTag(key: Buffer, start: number): number {
+  const end = tagEnd(key, start);
+  return end < 0 ? slotOfRange(key, 0, key.length) : slotOfRange(key, start, end);
+}
+
+export function hasHashTag(key: Buffer): boolean {
+  for (let at = 0; at < key.length; at += 1)
+    if (key[at] === openBrace) return tagEnd(key, at + 1) >= 0;
+  return false;
+}
+
+/** Returns -1 if the tag is empty or has no end. */
+function tagEnd(key: Buffer, start: number): number {
   let end = start;
   while (end < key.length && key[end] !== closeBrace) end += 1;
-  const hasTag = end > start && end < key.length;
-  const stop = hasTag ? end : key.length;
+  return end > start && end < key.length ? end : -1;
+}
+
+export function slotOfRange(key: Buffer, start: number, end: number): number {
   let crc = 0;
-  for (let at = hasTag ? start : 0; at < stop; at += 1) crc = updateCrc16(crc, key[at] as number);
+  for (let at = start; at < end; at += 1) crc = updateCrc16(crc, key[at] as number);
   return crc % slotCount;
 }
 

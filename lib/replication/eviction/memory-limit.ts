@@ -7,7 +7,6 @@ import { ownedCopy } from '../../base/bytes.ts';
 import { Deferred, type MaybePromise } from '../../base/maybe-promise.ts';
 import { Worker } from '../../base/runtime/worker.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
-import { slotOf } from '../../model/ring/slots.ts';
 import type { FlushTimestamps } from '../../storage/records/flush-timestamps.ts';
 import type { KeyLocator } from '../../storage/records/record-key.ts';
 import { AccessTable, decayed, initialFrequency, type KeyUsage } from './access-table.ts';
@@ -114,7 +113,7 @@ export class MemoryLimit {
   record(db: number, key: Buffer, kind: AccessKind, value = 0): void {
     if (!this.#isTracking) return;
     const id = idOf(db, this.#deps.locator.hashOf(key));
-    this.#exchange.report(slotOf(key), { kind, id, value });
+    this.#exchange.report(this.#deps.locator.placement.slotOf(key), { kind, id, value });
   }
 
   /** Sends the accesses that have not been reported yet. */
@@ -212,7 +211,7 @@ export class MemoryLimit {
       (member === ring.self ? this.#pressure : this.#exchange.pressureOf(member)) === pressure;
     return keys.length === 0
       ? has(ring.self)
-      : keys.some((key) => ring.ownersOf(slotOf(key)).some(has));
+      : keys.some((key) => ring.ownersOf(ring.placement.slotOf(key)).some(has));
   }
 
   /** True if a connection's writes must run one at a time, so that they cannot overshoot the limit. */

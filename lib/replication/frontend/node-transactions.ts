@@ -4,7 +4,6 @@ import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import { majorityOf } from '../../cluster/membership/paxos.ts';
 import { singleNodeCounters } from '../../model/causal/counter-writes.ts';
-import { slotOf } from '../../model/ring/slots.ts';
 import type { KeyLocator } from '../../storage/records/record-key.ts';
 import { distinctSlots } from '../../storage/records/record-key.ts';
 import type { Coordinator, KeysCoordinator, QuorumOverrides } from '../operations/coordinator.ts';
@@ -78,13 +77,15 @@ export class NodeTransactions implements TransactionManager {
 
   haveCommonOwner(keys: readonly DatabaseKey[]): boolean {
     const { ring } = this.#deps;
-    const ownerLists = keys.map(({ key }) => ring.ownersOf(slotOf(key)));
+    const ownerLists = keys.map(({ key }) => ring.ownersOf(ring.placement.slotOf(key)));
     return ring.active.some((member) => ownerLists.every((owners) => owners.includes(member)));
   }
 
   mayRunHere(_db: number, keys: readonly Buffer[]): boolean {
     const { ring } = this.#deps;
-    return ring.acceptsWrites(ring.self) && keys.every((key) => ring.isOwner(slotOf(key)));
+    return (
+      ring.acceptsWrites(ring.self) && keys.every((key) => ring.isOwner(ring.placement.slotOf(key)))
+    );
   }
 }
 

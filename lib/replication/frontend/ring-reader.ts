@@ -9,7 +9,6 @@ import {
 } from '../../base/maybe-promise.ts';
 import type { Record } from '../../model/causal/record.ts';
 import { isSameSet } from '../../model/ring/preference-list.ts';
-import { slotOf } from '../../model/ring/slots.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import type { Element } from '../../storage/engine/element-keys.ts';
 import { visibleOnceResolved } from '../../storage/records/provisional-metadata.ts';
@@ -152,7 +151,7 @@ export class RingReader implements KeyspaceReader, GroupReader {
     const { ring } = this.#deps;
     let owners: readonly number[] | undefined;
     for (const key of keys) {
-      for (const set of ring.ownerSets(slotOf(key))) {
+      for (const set of ring.ownerSets(ring.placement.slotOf(key))) {
         owners ??= set;
         if (set !== owners && !isSameSet(set, owners)) return false;
       }
@@ -171,7 +170,9 @@ export class RingReader implements KeyspaceReader, GroupReader {
     const { r = defaults.r, w = defaults.w } = quorums;
     if (!isFenceable(this.#deps, db, false, r, w)) return false;
     const isUp = (member: number): boolean => ring.acceptsWrites(member);
-    return keys.every((key) => isQuorum(ring.ownerSets(slotOf(key)), isUp, Math.max(r, w)));
+    return keys.every((key) =>
+      isQuorum(ring.ownerSets(ring.placement.slotOf(key)), isUp, Math.max(r, w)),
+    );
   }
 
   readGroup(

@@ -1,6 +1,8 @@
 /** Client operation counters for INFO, since startup or CONFIG RESETSTAT. */
 
 import { hasCode, isUnavailable } from '../../base/errors.ts';
+import { SharedPrefixes } from './shared-prefixes.ts';
+
 export class OperationCounts {
   reads = 0;
   writes = 0;
@@ -32,6 +34,7 @@ export class OperationCounts {
   orderedCommits = 0;
   /** Transactions that this node executed on keys that it does not own. */
   crossGroupTransactions = 0;
+  readonly crossGroupPrefixes: SharedPrefixes = new SharedPrefixes();
   /** Slots that this node has won, and elections that it has lost. */
   slotElections = 0;
   electionsFailed = 0;

@@ -6,7 +6,6 @@
  */
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { SlotMapCache } from '../../cluster/leadership/slot-map-cache.ts';
-import { SlotSet } from '../../model/ring/slot-set.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import {
   clusterDatabase,
@@ -16,18 +15,6 @@ import {
 import type { KeyScanner } from '../../storage/replica/scanner.ts';
 import type { KeyScanPage } from '../operations/coordinator.ts';
 import { type RingScanDeps, scanRing } from './ring-scan.ts';
-
-/** Returns the number of local keys in a slot, even if another node is its master. */
-export function keysInSlot(
-  counts: SlotCounts,
-  scanner: KeyScanner,
-  slot: number,
-): MaybePromise<number> {
-  if (counts.complete) return counts.of(slot).keys;
-  return scanner
-    .count(clusterDatabase, SlotSet.of([{ start: slot, end: slot }]))
-    .then(({ keys }) => keys);
-}
 
 export class MasterSlots {
   readonly #maps: SlotMapCache;

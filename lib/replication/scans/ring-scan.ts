@@ -20,7 +20,7 @@ import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import type { Layout } from '../../model/ring/layout.ts';
 import { SlotSet, slotSetBytes } from '../../model/ring/slot-set.ts';
-import { slotCount, slotOf } from '../../model/ring/slots.ts';
+import { slotCount } from '../../model/ring/slots.ts';
 import { slotAt } from '../../storage/engine/keys.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import { expiringKeysCounter, liveKeysCounter } from '../../storage/records/counters.ts';
@@ -185,7 +185,8 @@ export async function randomKeyOfRing(deps: RingScanDeps, db: number): Promise<B
               (body) => (body[0] === 1 ? ownedCopy(body.subarray(1)) : undefined),
               () => undefined,
             );
-    if (found !== undefined && ring.ownersOf(slotOf(found)).includes(member)) return found;
+    if (found !== undefined && ring.ownersOf(ring.placement.slotOf(found)).includes(member))
+      return found;
   }
   return undefined;
 }

@@ -23,7 +23,6 @@ import { plainSibling, type Record, siblingKind } from '../../model/causal/recor
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 import { visibleSibling, winningSibling } from '../../model/causal/visibility.ts';
 import type { Fold } from '../../model/counters/folding.ts';
-import { slotOf } from '../../model/ring/slots.ts';
 import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import {
   type Element,
@@ -186,9 +185,8 @@ export class TransactionView implements Coordinator, TransactionChanges {
   }
 
   isRemote(key: Buffer): boolean {
-    return (
-      this.#remoteLogs !== undefined && !this.#isGuessing && this.#source.isRemote(slotOf(key))
-    );
+    if (this.#remoteLogs === undefined || this.#isGuessing) return false;
+    return this.#source.isRemote(this.#backend.locator.placement.slotOf(key));
   }
 
   runRemote({ db, key }: DatabaseKey, { name, kind, args, guess }: RemoteOperation): PlainValue {

@@ -1,12 +1,17 @@
 /** The commands `status`, `health` and `wait`. */
 
 import { formatHumanSize } from '../../base/units.ts';
-import { judgeHealth } from '../../cluster/status/health-core.ts';
-import type { HealthVerdict, NodeReport, RingReport } from '../../cluster/status/ring-report.ts';
+import { findSharedPrefixes, judgeHealth } from '../../cluster/status/health-core.ts';
+import type {
+  HealthVerdict,
+  NodeReport,
+  RingReport,
+  SharedPrefix,
+} from '../../cluster/status/ring-report.ts';
 import { formatEndpoint } from './endpoint.ts';
 import { ToolError } from './errors.ts';
 import { fetchReport, pollReports } from './ring-client.ts';
-import { formatShare, formatTable } from './text.ts';
+import { formatShare, formatTable, printable } from './text.ts';
 import type { Tool, ToolCommand, ToolResult } from './tool.ts';
 
 const defaultWaitSeconds = 600;
@@ -40,7 +45,21 @@ async function status(tool: Tool): Promise<ToolResult> {
   const verdict = judgeHealth(report);
   const table =
     report.detachedReason === '' ? [...formatNodes(report, tool.endpoint.host), ''] : [];
-  return { json: { ...verdict, ...report }, lines: [...table, formatVerdict(verdict)] };
+  const crossGroupPrefixes = findSharedPrefixes(report);
+  return {
+    json: { ...verdict, ...report, crossGroupPrefixes },
+    lines: [...table, ...formatPrefixes(crossGroupPrefixes), formatVerdict(verdict)],
+  };
+}
+
+function formatPrefixes(prefixes: readonly SharedPrefix[]): string[] {
+  if (prefixes.length === 0) return [];
+  return [
+    'Recent transactions on these key prefixes were slow because their keys have different owners:',
+    ...prefixes.map(({ prefix, transactions }) => `  ${printable(prefix)} (${transactions})`),
+    'Give keys that are used together a hash tag, or list their prefix in colocated-prefixes for a new ring.',
+    '',
+  ];
 }
 
 async function health(tool: Tool): Promise<ToolResult> {

@@ -26,6 +26,7 @@ import {
   percentiles,
   permissions,
   powerOfTwo,
+  prefixPatterns,
   quorum,
   type SupportedDirective,
   size,
@@ -489,6 +490,14 @@ export const directives: readonly SupportedDirective[] = [
     default: '1024',
     ...powerOfTwo,
     summary: 'Number of partitions (Q); fixed when the ring is created.',
+  },
+  {
+    name: 'colocated-prefixes',
+    default: 'bull:*: bq:*: rq: resque:queue {queue}: {queue}s',
+    ...prefixPatterns,
+    summary:
+      'Patterns of key prefixes that are placed like hash tags; fixed when the ring is created. ' +
+      'The default is empty with cluster-enabled yes.',
   },
   {
     name: 'quorum',

@@ -6,6 +6,7 @@
 import { isKnownLocale } from '../../base/collation.ts';
 import { parseInteger, parseSize } from '../../base/units.ts';
 import { standardEventClasses } from '../../commands/notifications/notifier.ts';
+import { findPatternProblem } from '../../model/ring/key-placement.ts';
 
 export interface DirectiveValueType {
   /** Returns the canonical form of the value, or undefined if it is invalid. */
@@ -125,6 +126,19 @@ export const addresses: DirectiveValueType = {
       .join(','),
   expects: 'arguments must be host:port addresses, separated by commas',
 };
+
+/** Patterns of key prefixes, separated by spaces or commas. */
+export const prefixPatterns: DirectiveValueType = {
+  parse: (items) => {
+    const patterns = splitPatterns(items);
+    return findPatternProblem(patterns) === undefined ? patterns.join(' ') : undefined;
+  },
+  expects: (items) => findPatternProblem(splitPatterns(items)) ?? '',
+};
+
+function splitPatterns(items: readonly string[]): readonly string[] {
+  return [...new Set(items.join(' ').match(/[^, \t\r\n]+/g))];
+}
 
 /** N, R and W, such as `3 2 2`. R and W must be between 1 and N. */
 export const quorum: DirectiveValueType = {

@@ -27,7 +27,8 @@ import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import type { MerkleTrees } from '../../replication/antientropy/merkle-trees.ts';
 import { DataMovement } from '../../replication/handoff/data-movement.ts';
 import type { OperationCounts } from '../../replication/operations/operation-counts.ts';
-import { keysInSlot, MasterSlots } from '../../replication/scans/master-slots.ts';
+import { ClusterSlots } from '../../replication/scans/cluster-slots.ts';
+import { MasterSlots } from '../../replication/scans/master-slots.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { HintStore } from '../../storage/replica/hint-store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
@@ -86,6 +87,7 @@ export class Coordination {
   readonly operations: Operations;
   readonly servingGuard: ServingGuard;
   readonly slotMaps: SlotMapCache;
+  readonly clusterSlots: ClusterSlots | undefined;
   readonly antiEntropy: AntiEntropyTasks;
   readonly scripts: ScriptExchange;
   readonly users: RingUsers | undefined;
@@ -136,6 +138,7 @@ export class Coordination {
     });
     transport.setGuard((from, access) => this.servingGuard.admitPeer(from, access));
     this.slotMaps = new SlotMapCache(ring, endpoints);
+    this.clusterSlots = slotCounts && new ClusterSlots(components, this.slotMaps, slotCounts);
     this.operations = new Operations(components, {
       topology,
       ownSlots: slotCounts && new MasterSlots(this.slotMaps, slotCounts),
@@ -241,12 +244,6 @@ export class Coordination {
   /** Returns the ring status that DYN.RING reports. */
   ring(): Ring {
     return ringStatus(this.#components.ring, this.#deps.topology, this.membership.gossip);
-  }
-
-  /** Counts the keys of database 0 that this node stores in a slot, for cluster clients. */
-  keysInSlot(slot: number): MaybePromise<number> {
-    const { slotCounts, scanner } = this.#deps;
-    return slotCounts === undefined ? 0 : keysInSlot(slotCounts, scanner, slot);
   }
 
   /**

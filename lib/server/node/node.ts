@@ -286,7 +286,7 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
       databases: () => topology.identity.databases,
       maxCandidateBytes: config.number('cache-bytes') / 8,
       maxWaitMs: () => config.number('request-timeout-ms'),
-      locator: new KeyLocator(ringKey),
+      locator: new KeyLocator(ringKey, topology.placement),
     }),
   };
   beforeBatch = () => {
@@ -425,6 +425,7 @@ async function establishRing(
   try {
     const joinedRing = await founding.establish(report);
     openDatabases(config, joinedRing.topology, store);
+    config.override('colocated-prefixes', joinedRing.topology.identity.colocatedPrefixes);
     return joinedRing;
   } catch (error) {
     founding.stop();

@@ -60,6 +60,7 @@ export function ringBootstrapOptions(
       partitions: config.number('partitions'),
       databases: config.number('databases'),
       n: Number(config.text('quorum').split(' ')[0]),
+      colocatedPrefixes: colocatedPrefixesOf(config),
     },
     isGiven: (name) => config.isExplicitlySet(name),
     seeds: parseSeeds(config.text('seeds')),
@@ -80,6 +81,12 @@ export function ringBootstrapOptions(
       weight: config.number('weight'),
     },
   };
+}
+
+/** Cluster clients need hash tags anyway, and would send a colocated key to the wrong node. */
+function colocatedPrefixesOf(config: Config): string {
+  const hasNone = config.flag('cluster-enabled') && !config.isExplicitlySet('colocated-prefixes');
+  return hasNone ? '' : config.configured('colocated-prefixes');
 }
 
 /**

@@ -126,6 +126,7 @@ export async function createRingComponents(
     expectsPings: (member) => late.ring?.supports(member, 'version-0.4') !== true,
     onPing: (member, body, sentAfterMs) => late.pings?.receive(member, body, sentAfterMs),
     numberOf: (id) => late.ring?.numberOf(id),
+    isUpgraded: () => late.ring?.allSupport('version-0.4') === true,
     onDiskRollback: () => hooks.onDiskRollback(),
     onStateChange: () => late.ring?.notifyChange(),
   });
@@ -291,7 +292,7 @@ function assembleComponents(deps: RingComponentsDeps, created: CreatedComponents
       w: (db) => settings().quorum(db).w,
       tombstones: () => deps.store.counter(deletedRecordsCounter),
     }),
-    locator: new KeyLocator(ringKey),
+    locator: new KeyLocator(ringKey, ring.placement),
     mac: (bytes) => system.hashes.hmacSha256(ringKey, bytes),
     newestTimestamp: () => replica.peerTimestamps.newestPlausible,
     catchUp: (member) => membership.exchange.catchUp(ring.idOf(member)),

@@ -140,6 +140,9 @@ export class RingReporter {
       workers: [...(this.#deps.system.workers ?? [])]
         .map((worker) => worker.status())
         .sort((a, b) => a.name.localeCompare(b.name, 'en')),
+      crossGroupPrefixes: this.#deps.counts.crossGroupPrefixes.report(
+        this.#deps.system.clock.monotonicMs(),
+      ),
     };
   }
 }

@@ -8,7 +8,8 @@ import { ownedCopy, view } from '../../base/bytes.ts';
 import { hashableKey } from '../../base/hashable.ts';
 import { halfSipHash } from '../../base/keyed-hash.ts';
 import type { Dot } from '../../model/causal/version-vector.ts';
-import { slotCount, slotOf } from '../../model/ring/slots.ts';
+import { clusterPlacement, type KeyPlacement } from '../../model/ring/key-placement.ts';
+import { slotCount } from '../../model/ring/slots.ts';
 import { chunkKey, type Element, type ElementKind, elementKey } from '../engine/element-keys.ts';
 import {
   dataKey,
@@ -80,6 +81,7 @@ export class RecordKey {
  * force collisions.
  */
 export class KeyLocator {
+  readonly placement: KeyPlacement;
   readonly #k0: number;
   readonly #k1: number;
   #prehashedKeys: readonly Buffer[] = [];
@@ -88,7 +90,8 @@ export class KeyLocator {
   /** The last result, cached because consecutive requests often use the same key. */
   #last: RecordKey | undefined;
 
-  constructor(ringKey: Buffer) {
+  constructor(ringKey: Buffer, placement: KeyPlacement = clusterPlacement) {
+    this.placement = placement;
     this.#k0 = ringKey.readUInt32LE(0);
     this.#k1 = ringKey.readUInt32LE(4);
   }
@@ -100,7 +103,7 @@ export class KeyLocator {
       if (this.#prehashedKeys[this.#prehashIndex] === key) this.#prehashIndex += 1;
       return last;
     }
-    const slot = slotOf(key);
+    const slot = this.placement.slotOf(key);
     const hash32 = this.hashOf(key);
     this.#last = new RecordKey(db, slot, hash32, dataKey({ slot, hash32, db }, key));
     return this.#last;

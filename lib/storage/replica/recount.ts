@@ -73,7 +73,7 @@ export async function startRecount(
       else if (counted === 'shadowed' && lastKeyRow && statusUnderKey(lastKeyRow, row))
         discovery.onLeftover(parentRecordKey(recordKey));
       observer.found(recordKey, key, row, flushTimestamps.of(recordKey.db));
-      if (recordKey.db === clusterDatabase) slotCounts?.found(recordKey.slot, state);
+      if (recordKey.db === clusterDatabase) slotCounts?.found(recordKey, state);
     }
   };
   const end: RecountVisitor['end'] = (isComplete) => {

@@ -1,4 +1,6 @@
 /** Tests the stored node identity. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect } from 'chai';
 import fc from 'fast-check';
 import {
@@ -11,8 +13,15 @@ import {
   type RingSettings,
   ringKeyBytes,
 } from '../../../lib/cluster/membership/identity.ts';
+import { root } from '../../support/root.ts';
 
-const settings: RingSettings = { clusterName: 'carts', partitions: 1024, databases: 16, n: 3 };
+const settings: RingSettings = {
+  clusterName: 'carts',
+  partitions: 1024,
+  databases: 16,
+  n: 3,
+  colocatedPrefixes: '',
+};
 
 describe('node identity', () => {
   const identities = fc.record({
@@ -22,6 +31,7 @@ describe('node identity', () => {
     databases: fc.integer({ min: 1, max: 65535 }),
     n: fc.integer({ min: 1, max: 255 }),
     clusterName: fc.string({ unit: 'grapheme' }),
+    colocatedPrefixes: fc.string({ unit: 'grapheme' }),
   });
 
   it('round-trips an identity through its encoding', () => {
@@ -32,6 +42,15 @@ describe('node identity', () => {
         expect(decodeIdentity(encodeIdentity(identity))).to.deep.equal(identity);
       }),
     );
+  });
+
+  it('uses version 2 only for a ring with colocated prefixes', () => {
+    const stored = readFileSync(join(root, 'spec/fixtures/identity-v2'), 'utf8').trim();
+    const identity = { ...settings, nodeId: Buffer.alloc(20, 1), ringKey: Buffer.alloc(32, 2) };
+    const colocated = { ...identity, colocatedPrefixes: 'bull:*: {queue}s' };
+    expect(decodeIdentity(Buffer.from(stored, 'hex'))).to.deep.equal(colocated);
+    expect(encodeIdentity(colocated).toString('hex')).to.equal(stored);
+    expect(encodeIdentity(identity)[0]).to.equal(1);
   });
 
   it('rejects a truncated identity', () => {
@@ -48,6 +67,7 @@ describe('node identity', () => {
     const changes: readonly [string, Partial<RingSettings>, RegExp][] = [
       ['cluster-name', { clusterName: 'other' }, /^cluster-name is other .* created with carts$/],
       ['partitions', { partitions: 64 }, /^partitions is 64 .* created with 1024$/],
+      ['colocated-prefixes', { colocatedPrefixes: 'a:' }, /^colocated-prefixes is "a:" .* ""$/],
       ['quorum', { n: 5 }, /^N of quorum is 5 .* created with 3$/],
     ];
     for (const [given, change, message] of changes) {

@@ -52,8 +52,9 @@ const joins: fc.Arbitrary<JoinRequest> = fc.record({
     partitions: fc.nat(16_384),
     databases: fc.nat(65_535),
     n: fc.nat(9),
+    colocatedPrefixes: fc.constant(''),
   }),
-  given: fc.subarray([...ringDirectives]),
+  given: fc.subarray(ringDirectives.filter((name) => name !== 'colocated-prefixes')),
   replace: text,
 });
 
@@ -66,6 +67,7 @@ const offers: fc.Arbitrary<RingMembership> = fc
         clusterName: 'carts',
         partitions,
         databases: 16,
+        colocatedPrefixes: '',
         n,
         nodeId: Buffer.alloc(nodeIdBytes, 1),
         ringKey: Buffer.alloc(ringKeyBytes, 2),

@@ -26,6 +26,7 @@ export const settings: RingSettings = {
   partitions: 64,
   databases: 16,
   n: 3,
+  colocatedPrefixes: '',
 };
 
 export interface MembershipTestNodeOptions {
@@ -302,6 +303,7 @@ async function createMembership(
     ping: () => Buffer.from(JSON.stringify([store.bootNonce, topology.progress])),
     stateVersion: () => 0,
     expectsPings: () => true,
+    isUpgraded: () => true,
     onPing: (member, body, sentAfterMs) => {
       const [nonce, progress] = JSON.parse(body.toString()) as [number, PingReport['progress']];
       const disk = { nonce, opened: 0, synced: 0 };

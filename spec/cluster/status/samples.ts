@@ -13,6 +13,7 @@ export const healthyVitals: NodeVitals = {
   elections: 0,
   incompleteLoads: 0,
   workers: [],
+  crossGroupPrefixes: [],
   pendingPartitions: 0,
   isChanging: false,
   hasLayoutConflict: false,

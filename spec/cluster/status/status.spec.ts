@@ -114,7 +114,14 @@ describe('the status reply', () => {
       },
       { name: 'backup', state: 'idle', rounds: 0, lastRoundAgeMs: null, lastError: '' },
     ] as const;
-    const vitals = { ...troubledVitals, term: 3, elections: 8, incompleteLoads: 2, workers };
+    const vitals = {
+      ...troubledVitals,
+      term: 3,
+      elections: 8,
+      incompleteLoads: 2,
+      workers,
+      crossGroupPrefixes: [{ prefix: 'jobs:é:', transactions: 40 }],
+    };
     const encoded = encodeVitals(vitals);
     expect(encoded.subarray(0, stored.length)).to.deep.equal(stored);
     expect(decodeVitals(stored)).to.deep.equal(troubledVitals);

@@ -22,6 +22,7 @@ import type { RingLockerDeps, SlotLocker, UnleasedLocker } from '../lock/locker.
 import type { Batch } from '../requests/batch.ts';
 import { storageRefusal } from '../requests/storage-refusal.ts';
 import type { ModeName, WriteRequest } from '../requests/write-request.ts';
+import { samplePrefix } from '../route/common-key-prefix.ts';
 import type { RouteRules, Router, RouterDeps } from '../route/router.ts';
 import { noCommonOwnerUp } from '../route/router.ts';
 import type { CommitMode, Driver } from './commit-mode.ts';
@@ -96,7 +97,14 @@ export abstract class RingMode
     this.#refuseIfFenced(execution);
     this.startCommit(execution);
     execution.awaitOutcome();
-    if (execution.usesRemoteKeys) this.#deps.counts.crossGroupTransactions += 1;
+    if (execution.usesRemoteKeys) this.#countCrossGroup(execution.request);
+  }
+
+  #countCrossGroup({ recordKeys }: WriteRequest): void {
+    const { counts } = this.#deps;
+    counts.crossGroupTransactions += 1;
+    if (recordKeys.length > 1)
+      counts.crossGroupPrefixes.add(samplePrefix(recordKeys), this.nowMs());
   }
 
   /**

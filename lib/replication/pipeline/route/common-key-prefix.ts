@@ -4,6 +4,14 @@
  */
 
 import { emptyBytes } from '../../../base/bytes.ts';
+import type { RecordKey } from '../../../storage/records/record-key.ts';
+
+/** The prefix only affects routing and statistics, so a sample of the keys is enough. */
+const maxSampledKeys = 100;
+
+export function samplePrefix(recordKeys: readonly RecordKey[]): Buffer {
+  return commonKeyPrefix(recordKeys.slice(0, maxSampledKeys).map(({ key }) => key));
+}
 
 /**
  * Returns the common prefix up to its last non-alphanumeric character. If it has none, returns the

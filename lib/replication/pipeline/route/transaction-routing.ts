@@ -5,15 +5,11 @@
  */
 
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
-import { slotOf } from '../../../model/ring/slots.ts';
 import type { KeyLocator, RecordKey } from '../../../storage/records/record-key.ts';
 import type { QuorumOverrides } from '../../operations/coordinator.ts';
 import type { OperationSettings } from '../../quorum/deps.ts';
 import { hasRemoteKeys, ownerRoutes } from '../../quorum/routes.ts';
-import { commonKeyPrefix } from './common-key-prefix.ts';
-
-/** The prefix only affects routing, so a sample of the keys is enough. */
-const maxPrefixKeys = 100;
+import { samplePrefix } from './common-key-prefix.ts';
 
 interface RoutingDeps {
   readonly locator: KeyLocator;
@@ -40,12 +36,7 @@ export function chooseExecutor(
   target: Buffer | undefined,
 ): number | undefined {
   return (
-    commonCoordinator(deps, slots) ??
-    commonOwner(
-      deps,
-      slots,
-      target ?? commonKeyPrefix(recordKeys.slice(0, maxPrefixKeys).map(({ key }) => key)),
-    )
+    commonCoordinator(deps, slots) ?? commonOwner(deps, slots, target ?? samplePrefix(recordKeys))
   );
 }
 
@@ -92,6 +83,6 @@ function commonOwner(
   const acting = able.filter((member) => ring.isCoordinating(member));
   const owners = acting.length > 0 ? acting : able;
   if (prefix.length === 0) return owners[0];
-  const preferred = ownerRoutes(deps, { slot: slotOf(prefix) })[0];
+  const preferred = ownerRoutes(deps, { slot: ring.placement.slotOf(prefix) })[0];
   return owners.find((member) => member === preferred) ?? owners[0];
 }

@@ -446,7 +446,7 @@ export class RowStore implements RowSink<PendingWrite> {
       return this.#committed;
     }
     return (pending) => {
-      slotCounts.committed(recordKey.slot, counters);
+      slotCounts.committed(recordKey, counters);
       this.#committed(pending);
     };
   }

@@ -9,10 +9,12 @@
  * either in the snapshot or committed after it.
  */
 
+import { Deferred } from '../../../base/maybe-promise.ts';
 import type { SlotSet } from '../../../model/ring/slot-set.ts';
-import { slotCount } from '../../../model/ring/slots.ts';
+import { slotCount, slotOf } from '../../../model/ring/slots.ts';
 import type { CounterChange } from '../../engine/batch-row.ts';
 import { expiringKeysCounter, liveKeysCounter } from '../../records/counters.ts';
+import type { RecordKey } from '../../records/record-key.ts';
 import type { RecordState } from '../../records/record-state.ts';
 
 /** The only database of a Redis Cluster. */
@@ -21,7 +23,13 @@ export const clusterDatabase = 0;
 interface Counts {
   readonly keys: Int32Array;
   readonly expires: Int32Array;
+  /** Those of `keys` that have another Redis Cluster slot (model/ring/key-placement.ts). */
+  readonly displaced: Int32Array;
+  /** The same keys by their Redis Cluster slot, and then by the slot that stores them. */
+  readonly displacedFrom: Map<number, Map<number, number>>;
 }
+
+type Kind = 'keys' | 'expires';
 
 export interface SlotCount {
   readonly keys: number;
@@ -37,11 +45,21 @@ export class SlotCounts {
    * ignored.
    */
   #flushed = false;
-  #complete = false;
+  /** Resolves once the first recount has finished. */
+  readonly completed: Deferred<void> = new Deferred<void>();
 
-  /** True once the first recount has finished. */
   get complete(): boolean {
-    return this.#complete;
+    return !this.completed.pending;
+  }
+
+  /** Counts the keys that are stored in this slot, and that Redis Cluster assigns to it too. */
+  ownKeysOf(slot: number): number {
+    return this.of(slot).keys - (this.#counts.displaced[slot] ?? 0);
+  }
+
+  /** Counts the other keys of a Redis Cluster slot, by the slot that stores them. */
+  displacedFrom(clusterSlot: number): ReadonlyMap<number, number> {
+    return this.#counts.displacedFrom.get(clusterSlot) ?? new Map();
   }
 
   of(slot: number): SlotCount {
@@ -59,13 +77,13 @@ export class SlotCounts {
   }
 
   /** Applies the counter changes of a committed row to its slot. */
-  committed(slot: number, changes: readonly CounterChange[]): void {
+  committed(recordKey: RecordKey, changes: readonly CounterChange[]): void {
     for (const change of changes) {
       if ('reset' in change) continue;
       const kind = kinds.get(change.index);
       if (kind === undefined) continue;
-      add(this.#counts[kind], slot, change.add);
-      if (this.#recount !== undefined) add(this.#recount[kind], slot, change.add);
+      add(this.#counts, kind, recordKey, change.add);
+      if (this.#recount !== undefined) add(this.#recount, kind, recordKey, change.add);
     }
   }
 
@@ -83,29 +101,42 @@ export class SlotCounts {
   }
 
   /** Counts a record of database 0 found by the recount scan. */
-  found(slot: number, state: RecordState | undefined): void {
+  found(recordKey: RecordKey, state: RecordState | undefined): void {
     if (this.#recount === undefined || this.#flushed) return;
-    if (state === 'live' || state === 'expiring') add(this.#recount.keys, slot, 1);
-    if (state === 'expiring') add(this.#recount.expires, slot, 1);
+    if (state === 'live' || state === 'expiring') add(this.#recount, 'keys', recordKey, 1);
+    if (state === 'expiring') add(this.#recount, 'expires', recordKey, 1);
   }
 
   endRecount(): void {
     if (this.#recount === undefined) return;
     this.#counts = this.#recount;
     this.#recount = undefined;
-    this.#complete = true;
+    this.completed.resolve();
   }
 }
 
-const kinds: ReadonlyMap<number, keyof Counts> = new Map([
+const kinds: ReadonlyMap<number, Kind> = new Map([
   [liveKeysCounter(clusterDatabase), 'keys'],
   [expiringKeysCounter(clusterDatabase), 'expires'],
 ]);
 
 function noCounts(): Counts {
-  return { keys: new Int32Array(slotCount), expires: new Int32Array(slotCount) };
+  return {
+    keys: new Int32Array(slotCount),
+    expires: new Int32Array(slotCount),
+    displaced: new Int32Array(slotCount),
+    displacedFrom: new Map(),
+  };
 }
 
-function add(counts: Int32Array, slot: number, by: number): void {
-  counts[slot] = (counts[slot] ?? 0) + by;
+function add(counts: Counts, kind: Kind, { key, slot }: RecordKey, by: number): void {
+  counts[kind][slot] = (counts[kind][slot] ?? 0) + by;
+  const clusterSlot = kind === 'keys' ? slotOf(key) : slot;
+  if (clusterSlot === slot) return;
+  counts.displaced[slot] = (counts.displaced[slot] ?? 0) + by;
+  const bySlot = counts.displacedFrom.get(clusterSlot) ?? new Map<number, number>();
+  const count = (bySlot.get(slot) ?? 0) + by;
+  if (count === 0) bySlot.delete(slot);
+  else bySlot.set(slot, count);
+  counts.displacedFrom.set(clusterSlot, bySlot);
 }
