@@ -6,6 +6,7 @@
 
 import { blockingMutants } from './blocking-mutants.ts';
 import { collectionMutants } from './collection-mutants.ts';
+import { costMutants } from './cost-mutants.ts';
 import { counterMutants } from './counter-mutants.ts';
 import { crossGroupMutants } from './cross-group-mutants.ts';
 import { detectorMutants } from './detector-mutants.ts';
@@ -540,6 +541,7 @@ export const mutants: readonly Mutant[] = [
   ...importMutants,
   ...orderedMutants,
   ...fencingMutants,
+  ...costMutants,
   ...crossGroupMutants,
   ...counterMutants,
   ...sentinelMutants,

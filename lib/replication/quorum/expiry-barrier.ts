@@ -36,10 +36,13 @@ export class ExpiryBarrier {
     return this.#waitUntilExpired(value.expireAtMs).then(() => undefined);
   }
 
-  /** Returns a wait if a value has expired here at `nowMs` but may still be live on another member. */
+  /** True if a value has expired here at `nowMs` but may still be live on another member. */
+  isAmbiguous(expireAtMs: number, nowMs: number): boolean {
+    return expireAtMs !== 0 && expireAtMs <= nowMs && expireAtMs > this.slowestClock.wallMs();
+  }
+
   waitIfAmbiguous(expireAtMs: number, nowMs: number): Deferred<void> | undefined {
-    if (expireAtMs === 0 || expireAtMs > nowMs) return undefined;
-    return expireAtMs > this.slowestClock.wallMs() ? this.#waitUntilExpired(expireAtMs) : undefined;
+    return this.isAmbiguous(expireAtMs, nowMs) ? this.#waitUntilExpired(expireAtMs) : undefined;
   }
 
   #waitUntilExpired(expireAtMs: number): Deferred<void> {

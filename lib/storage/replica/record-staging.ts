@@ -249,10 +249,11 @@ export class RecordStaging implements ReplicaStore {
   }
 
   #encodeAll(changed: readonly StagedRecord[], isOnlyCopy: boolean): readonly StagedRow[] {
-    return mapDefined(changed, ({ recordKey, row, stored, record }) => {
+    return mapDefined(changed, ({ accessedCollection, recordKey, row, stored, record }) => {
       if (changed.length >= heartbeatMinItems) this.#rows.heartbeat();
       const isGone = isOnlyCopy && recordKey.isElement && record.siblings.length === 0;
-      if (!isGone) return this.encode(recordKey, row, stored, record);
+      if (!isGone)
+        return withCollection(this.encode(recordKey, row, stored, record), accessedCollection);
       // An element that was added and removed again is never written.
       if (row === undefined && recordKey.appliedTo instanceof Collection)
         recordKey.appliedTo.hasUnwrittenChanges = false;
@@ -495,4 +496,10 @@ export class RecordStaging implements ReplicaStore {
     // Resolve in the tick of the commit, so that the reader's reply precedes later writes.
     return awaitAll(open, (pending) => pending.afterCommit(undefined));
   }
+}
+
+function withCollection(staged: StagedRow, appliedTo: Collection | undefined): StagedRow {
+  if (appliedTo === undefined) return staged;
+  const { recordKey, previous, row, status } = staged;
+  return { recordKey, previous, row, status, appliedTo };
 }

@@ -23,6 +23,8 @@ export interface StagedRow {
   /** Empty if the row is deleted. */
   readonly row: Buffer;
   readonly status: RecordStatus | undefined;
+  /** For a key's own row, the cached collection that already reflects it. */
+  readonly appliedTo?: object;
   /** Set if another node staged the row. This node does not own it, and only sends it on. */
   readonly isRemote?: true;
 }

@@ -47,6 +47,8 @@ export interface ClaimerDeps extends IdleSlotsDeps {
  */
 const youngMs = 500;
 const maxBackoffMs = 40;
+/** A batch that needs more undeclared slots locks them all at once, and runs again. */
+const maxAddedSlots = 100;
 /** A majority that has answered within this time is assumed to answer the next proposal too. */
 const recentAnswerMs = 10;
 const blockedMessage =
@@ -82,6 +84,21 @@ export class Claimer implements ClaimLocks {
 
   unlock(state: OrderedState): void {
     this.#deps.claimed.release(state);
+    if (state.addedSlots.length > 0) this.#deps.locks.release({ lockIds: state.addedSlots });
+  }
+
+  /** Locks and claims an unlocked slot, provided that this node holds its ballot. */
+  addHeldSlot(state: OrderedState, slot: number): boolean {
+    const { claimed, consensus, holdings, locks } = this.#deps;
+    const ballot = holdings.ballotOf(slot);
+    if (ballot === 0 || claimed.holderOf(slot) || !consensus.hasMajority(slot)) return false;
+    if (state.addedSlots.length === maxAddedSlots) return false;
+    void claimed.lock([slot]);
+    void locks.lock([slot]);
+    state.addedSlots = [...state.addedSlots, slot];
+    state.slots = [...state.slots, slot];
+    state.ballots = [...state.ballots, ballot];
+    return true;
   }
 
   onLocked(state: OrderedState): void {

@@ -31,6 +31,8 @@ export class OrderedState implements Claim, LockRequest {
   slots: readonly number[];
   /** While the batch is being claimed, 0 marks a slot that needs an election. */
   ballots: readonly number[] = none;
+  /** The slots of undeclared keys, which the claim stage has also locked for the batch. */
+  addedSlots: readonly number[] = none;
   awaitedLocks = 0;
   isReleased = false;
   /** The slots for which the load has relied on this node being complete. */
@@ -116,12 +118,15 @@ export class OrderedState implements Claim, LockRequest {
     this.#collections ??= new Map();
     const id = topLevelKeyId(recordKey);
     if (this.#collections.get(id) !== notCached)
-      this.#collections.set(id, recordKey.appliedTo ?? notCached);
+      this.#collections.set(id, recordKey.appliedTo ?? staged.appliedTo ?? notCached);
   }
 }
 
 function retainPrevious(staged: StagedRow): StagedRow {
-  const { recordKey, previous, row, status } = staged;
+  const { appliedTo, recordKey, previous, row, status } = staged;
   if (previous === undefined || previous.length > maxBorrowedBytes) return staged;
-  return { recordKey, previous: pooledCopy(previous), row, status };
+  const copy = pooledCopy(previous);
+  return appliedTo === undefined
+    ? { recordKey, previous: copy, row, status }
+    : { recordKey, previous: copy, row, status, appliedTo };
 }

@@ -5,6 +5,7 @@ import { emptyBytes } from '../../../base/bytes.ts';
 import type { System } from '../../../base/runtime/interfaces.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import { refusalText } from '../../../cluster/transport/transport.ts';
+import { topLevelKeyId } from '../../../storage/records/record-key.ts';
 import type { StagedRow } from '../../../storage/replica/record-store.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
 import { transferMs } from '../../messaging/deadlines.ts';
@@ -73,11 +74,11 @@ export class ProposalDraft implements Claim {
     const hiddenSlots: number[] = [];
     const allPops: Buffer[] = [];
     writeReceipt(receipts, proposalReceiptId(id), 'omitted', emptyBytes);
-    for (const { batch, executions, pops, rows, slots: own } of batches) {
+    for (const { executions, pops, rows, slots: own } of batches) {
       if (rows.length > 0)
         writeCommit(transactions, header, rows, replica.flushed, replica.rows.heartbeat);
       // A read's write-back covers only one key, and only the owners in one layout.
-      if ((rows.length > 1 && batch.recordKeys.length > 1) || this.voters.length > 1)
+      if (writesSeveralKeys(rows) || this.voters.length > 1)
         for (const slot of own) hiddenSlots.push(slot);
       if (pops !== undefined) for (const pop of pops) allPops.push(encodePop(pop));
       for (const executed of executions) {
@@ -108,6 +109,12 @@ export class ProposalDraft implements Claim {
       request.followsBy > 0 && request.identity?.attempt === 0 && mayGoUnfenced(this.#deps, request)
     );
   }
+}
+
+function writesSeveralKeys(rows: readonly StagedRow[]): boolean {
+  if (rows.length < 2) return false;
+  const first = topLevelKeyId((rows[0] as StagedRow).recordKey);
+  return rows.some(({ recordKey }) => topLevelKeyId(recordKey) !== first);
 }
 
 function addReceipt(

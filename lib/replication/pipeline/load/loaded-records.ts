@@ -102,7 +102,9 @@ export class LoadedRecords implements RecordSource {
     // An element's key was opened first, so the run is speculative already.
     if (this.isSpeculative) return recordKey.isElement ? this.#openAny(recordKey) : undefined;
     if (recordKey.isElement) return this.openLocal(recordKey, flushedBy);
-    return this.mayOpen(recordKey) ? this.#openMerged(recordKey, flushedBy) : undefined;
+    return this.#isLoaded(recordKey)
+      ? this.#openMerged(recordKey, flushedBy)
+      : this.openUndeclared(recordKey, flushedBy);
   }
 
   guess(recordKey: RecordKey): StagedRecord {
@@ -145,8 +147,15 @@ export class LoadedRecords implements RecordSource {
     return false;
   }
 
-  /** True if the key has been locked and loaded. */
-  protected mayOpen(recordKey: RecordKey): boolean {
+  /** Opens a key that the batch has neither locked nor loaded, if the commit mode allows that. */
+  protected openUndeclared(
+    _recordKey: RecordKey,
+    _flushedBy: Timestamp | undefined,
+  ): StagedRecord | undefined {
+    return undefined;
+  }
+
+  #isLoaded(recordKey: RecordKey): boolean {
     this.#keyIds ??= new Set(this.batch.localKeys.map(({ id }) => id));
     return this.#keyIds.has(recordKey.id);
   }

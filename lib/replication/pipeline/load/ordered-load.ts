@@ -19,7 +19,7 @@ import { needsDirectCommit } from '../requests/ordering.ts';
 import { mayBeSloppy } from '../requests/sloppy-quorum.ts';
 import type { WriteRequest } from '../requests/write-request.ts';
 import type { LoadListener } from './batch-load.ts';
-import type { LoadedRecordsDeps, RecordOrigin } from './loaded-records.ts';
+import type { LoadedRecordsDeps } from './loaded-records.ts';
 import { LoadedRecords } from './loaded-records.ts';
 import type { RingLoadDeps } from './ring-load.ts';
 import { RingLoad } from './ring-load.ts';
@@ -29,15 +29,44 @@ export interface OrderedLoadDeps extends RingLoadDeps {
   readonly holdings: Pick<SlotHoldings, 'isComplete'>;
 }
 
+export interface ClaimExtender {
+  /** Locks and claims a further slot for the batch. Returns false if that would take a wait. */
+  claimAtOnce(state: OrderedState, slot: number): boolean;
+}
+
 export class OrderedLoad extends RingLoad {
   readonly #deps: OrderedLoadDeps;
   readonly #state: OrderedState;
+  readonly #extender: ClaimExtender;
   #isCounted = false;
 
-  constructor(deps: OrderedLoadDeps, state: OrderedState, listener: LoadListener) {
+  constructor(
+    deps: OrderedLoadDeps,
+    state: OrderedState,
+    listener: LoadListener,
+    extender: ClaimExtender,
+  ) {
     super(deps, state.batch, listener);
     this.#deps = deps;
     this.#state = state;
+    this.#extender = extender;
+  }
+
+  /** True if the local copy of a key that was not loaded is current (rule: undeclared keys). */
+  admitUndeclared(recordKey: RecordKey): boolean {
+    const { holdings, quorum } = this.#deps;
+    const state = this.#state;
+    const { slot } = recordKey;
+    if (!holdings.isComplete(slot) || this.batch.lease?.hasUnfencedWrites) return false;
+    if (!quorum.isMajorityEnough(recordKey, this.preferredR(recordKey))) return false;
+    if (!state.slots.includes(slot) && !this.#extender.claimAtOnce(state, slot)) return false;
+    if (state.trustedSlots.at(-1) !== slot) state.trustedSlots.push(slot);
+    return true;
+  }
+
+  /** True if the record needs a step that only a load performs. */
+  needsLoad(staged: StagedRecord): boolean {
+    return staged.isProvisional || this.#deps.expiries.isAmbiguous(staged.expireAtMs, staged.nowMs);
   }
 
   protected prepare(): void {
@@ -108,17 +137,19 @@ export class OrderedLoad extends RingLoad {
 }
 
 class OrderedRecords extends LoadedRecords {
+  readonly #load: OrderedLoad;
   readonly #replica: Replica;
   readonly #state: OrderedState;
 
   constructor(
     deps: LoadedRecordsDeps,
-    origin: RecordOrigin,
+    load: OrderedLoad,
     nowMs: number,
     open: OpenStagedRecord | undefined,
     state: OrderedState,
   ) {
-    super(deps, origin, nowMs, open);
+    super(deps, load, nowMs, open);
+    this.#load = load;
     this.#replica = deps.replica;
     this.#state = state;
   }
@@ -127,6 +158,15 @@ class OrderedRecords extends LoadedRecords {
     if (!this.#state.hasRows || recordKey.isElement) return false;
     const changed = this.#state.collectionOf(recordKey);
     return changed !== undefined && changed !== this.#replica.elements.collections.peek(recordKey);
+  }
+
+  protected override openUndeclared(
+    recordKey: RecordKey,
+    flushedBy: Timestamp | undefined,
+  ): StagedRecord | undefined {
+    if (!this.#load.admitUndeclared(recordKey)) return undefined;
+    const staged = this.openLocal(recordKey, flushedBy);
+    return staged === undefined || this.#load.needsLoad(staged) ? undefined : staged;
   }
 
   protected override isUncommitted(recordKey: RecordKey): boolean {

@@ -1,8 +1,9 @@
 /** The load stage on a single node, which reads only its own disk. */
 
 import type { StoreError } from '../../../base/errors.ts';
+import type { Timestamp } from '../../../model/causal/hybrid-clock.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
-import type { OpenStagedRecord } from '../../../storage/replica/staged-record.ts';
+import type { OpenStagedRecord, StagedRecord } from '../../../storage/replica/staged-record.ts';
 import type { LockTable } from '../../locks/lock-table.ts';
 import { keyLockId } from '../../locks/lock-table.ts';
 import type { Batch } from '../requests/batch.ts';
@@ -60,8 +61,12 @@ class SingleNodeRecords extends LoadedRecords {
   }
 
   /** A transaction may use any key that no other request has locked. */
-  protected override mayOpen({ hash32 }: RecordKey): boolean {
-    const holder: object | undefined = this.#locks.holderOf(keyLockId(hash32));
-    return holder === undefined || holder === this.batch.owner;
+  protected override openUndeclared(
+    recordKey: RecordKey,
+    flushedBy: Timestamp | undefined,
+  ): StagedRecord | undefined {
+    const holder: object | undefined = this.#locks.holderOf(keyLockId(recordKey.hash32));
+    const isFree = holder === undefined || holder === this.batch.owner;
+    return isFree ? this.openLocal(recordKey, flushedBy) : undefined;
   }
 }

@@ -155,11 +155,11 @@ export class SlotLocker extends RingLocker {
   /** True if the request would get its lock immediately. */
   isUncontended(request: WriteRequest): boolean {
     const slot = request.slots.length === 1 ? request.slots[0] : undefined;
-    return (
-      slot !== undefined &&
-      this.locks.holderOf(slot) === undefined &&
-      this.#needsNoLease(slot, request)
-    );
+    return slot !== undefined && this.isFree(slot, request);
+  }
+
+  isFree(slot: number, request: WriteRequest): boolean {
+    return this.locks.holderOf(slot) === undefined && this.#needsNoLease(slot, request);
   }
 
   startBatch(group: LockGroup, first: WriteRequest): void {

@@ -14,13 +14,14 @@ import { NoResponseError } from '../../quorum/quorum-errors.ts';
 import type { Coordinators } from '../../quorum/routes.ts';
 import type { ClaimerDeps } from '../claim/claimer.ts';
 import { Claimer } from '../claim/claimer.ts';
+import type { OrderedState } from '../claim/ordered-state.ts';
 import { RequestChain } from '../claim/request-chain.ts';
 import { OrderedBatch, orderedBatchOf } from '../commit/ordered-batch.ts';
 import type { OrderedCommitDeps } from '../commit/ordered-commit.ts';
 import { OrderedCommit } from '../commit/ordered-commit.ts';
 import type { Execution } from '../execute/execution.ts';
 import type { LoadedRecords } from '../load/loaded-records.ts';
-import { OrderedLoad } from '../load/ordered-load.ts';
+import { type ClaimExtender, OrderedLoad } from '../load/ordered-load.ts';
 import type { RingLoad } from '../load/ring-load.ts';
 import type { Batch } from '../requests/batch.ts';
 import { mayGoUnfenced, needsDirectCommit, shouldOrder } from '../requests/ordering.ts';
@@ -39,7 +40,7 @@ export type OrderedModeDeps = RingModeDeps &
 /** A batch is one message, so it takes no further requests beyond this size. */
 const maxBatchBytes = 1024 * 1024;
 
-export class OrderedMode extends RingMode {
+export class OrderedMode extends RingMode implements ClaimExtender {
   protected readonly name: ModeName = 'ordered';
   protected readonly coordinators: Coordinators;
   readonly #deps: OrderedModeDeps;
@@ -110,7 +111,15 @@ export class OrderedMode extends RingMode {
   }
 
   createLoad(batch: Batch): RingLoad {
-    return new OrderedLoad(this.#deps, orderedBatchOf(batch), this.stages.driver);
+    return new OrderedLoad(this.#deps, orderedBatchOf(batch), this.stages.driver, this);
+  }
+
+  /** A leased batch extends its lease instead, which could not include a slot that is locked here. */
+  claimAtOnce(state: OrderedState, slot: number): boolean {
+    const { batch } = state;
+    if (batch.lease !== undefined || !this.stages.slotLocker.isFree(slot, batch.first))
+      return false;
+    return this.#claimer.addHeldSlot(state, slot);
   }
 
   protected startCommit(execution: Execution): void {
