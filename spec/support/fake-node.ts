@@ -254,7 +254,7 @@ export class FakeNode {
         waits: createLocalWaits(system),
         contexts: createContextCodec(Buffer.alloc(16, 7), system.hashes),
         clusterSlots: {
-          count: async (slot) => this.keysInSlot(slot),
+          count: (slot) => this.keysInSlot(slot),
           findDisplaced: async () => [],
         },
         lastPurgedTimestamp: () => 0,

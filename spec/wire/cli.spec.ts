@@ -120,7 +120,12 @@ describe('the tool with a ring, which these tests change step by step', () => {
   it('names the key prefix that cross-group transactions keep sharing', async () => {
     const shared = keys.slice(0, 30).map((key) => `jobs\u001b:${key}`);
     const { client } = ring().node(0);
-    for (let at = 0; at < 20; at += 1) await client.multi().exists(shared).exec();
+    for (let at = 0; at < 20; at += 1)
+      await client
+        .multi()
+        .mset(shared.flatMap((key) => [key, at]))
+        .del(shared)
+        .exec();
     expect((await run('status')).stdout).to.match(/\n {2}jobs\\u001b: \(\d+\)\n.*hash tag/);
   });
 

@@ -8,6 +8,7 @@
 
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { SlotMapCache } from '../../cluster/leadership/slot-map-cache.ts';
 import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import { SlotSet } from '../../model/ring/slot-set.ts';
@@ -37,7 +38,12 @@ export class ClusterSlots {
   }
 
   /** Counts the keys of a slot that this node owns, even if another node is its master. */
-  async count(clusterSlot: number): Promise<number> {
+  count(clusterSlot: number): MaybePromise<number> {
+    const isKnown = this.#counts.complete && !this.#deps.ring.placement.hasPatterns;
+    return isKnown ? this.#counts.ownKeysOf(clusterSlot) : this.#countSlowly(clusterSlot);
+  }
+
+  async #countSlowly(clusterSlot: number): Promise<number> {
     const { ring, scanner } = this.#deps;
     const counts = this.#counts;
     if (!counts.complete && !ring.placement.hasPatterns) {
