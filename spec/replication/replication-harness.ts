@@ -50,6 +50,7 @@ import type { OperationSettings } from '../../lib/replication/quorum/deps.ts';
 import { ExpiryBarrier } from '../../lib/replication/quorum/expiry-barrier.ts';
 import { PendingCommits } from '../../lib/replication/quorum/pending-commits.ts';
 import { SloppyWriteTracker } from '../../lib/replication/quorum/sloppy-write-tracker.ts';
+import { SpareCopies } from '../../lib/replication/quorum/spare-copies.ts';
 import { UnfencedWrites } from '../../lib/replication/quorum/unfenced-writes.ts';
 import { UnreplicatedTransactions } from '../../lib/replication/quorum/unreplicated-transactions.ts';
 import { Operations } from '../../lib/server/node/operations.ts';
@@ -289,6 +290,7 @@ export class ReplicationTestNode {
       inFlight,
       decisions: new InFlight(),
       forwardedTransactions: new InFlight(),
+      spareCopies: new SpareCopies({ ring: view, settings: () => settings, system, transport }),
       pendingCommits: new PendingCommits(),
       unfenced: new UnfencedWrites(),
       unreplicated: new UnreplicatedTransactions(),
@@ -441,6 +443,7 @@ function createTransport(harness: ReplicationHarness, node: ReplicationTestNode)
     call,
     beforeFlush: timers.soon,
     flush: () => {},
+    flushLazy: () => {},
     failPendingCalls: () => undefined,
     isConnected: (peer) => !isUnreachable(peer),
     sendHeartbeat: () => undefined,

@@ -153,6 +153,10 @@ export class ChaosTransport implements Transport {
     this.#inner.flush();
   }
 
+  flushLazy(): void {
+    this.#inner.flushLazy();
+  }
+
   beforeFlush(run: () => void): void {
     this.#inner.beforeFlush(run);
   }
@@ -223,6 +227,7 @@ export class ChaosTransport implements Transport {
     body: Buffer,
     timeoutMs: number,
     onPart?: PartListener,
+    isLazy?: boolean,
   ): Deferred<Buffer> {
     this.#markCoverage(kind, body);
     if (this.#options.withheld.has(kind)) {
@@ -233,7 +238,7 @@ export class ChaosTransport implements Transport {
     const chaos = this.#options.chaos();
     const random = this.#random;
     if (chaos === noChaos || !this.#inner.isConnected(peer)) {
-      return this.#inner.call(peer, kind, body, timeoutMs, onPart);
+      return this.#inner.call(peer, kind, body, timeoutMs, onPart, isLazy);
     }
     if (random.chance(chaos.repeat) && !atMostOnce.has(kind)) {
       this.#system.timers.after(random.unit() * chaos.delayMaxMs, () => {
@@ -265,7 +270,7 @@ export class ChaosTransport implements Transport {
       this.#system.timers.after(random.unit() * chaos.delayMaxMs, () => {
         if (reply.pending) pipeResult(sent ?? send(), reply);
       });
-    } else return this.#inner.call(peer, kind, body, timeoutMs, onPart);
+    } else return this.#inner.call(peer, kind, body, timeoutMs, onPart, isLazy);
     return reply;
   }
 

@@ -157,6 +157,7 @@ class ModelNode {
       votersOf: model.votersOf,
       canRecoverSeparately: () => true,
       hasQuorum: () => true,
+      spareCopies: { choosePromptOwner: () => undefined, expediteOwn: noop },
       isSyncSlow: () => model.random.chance(0.2),
       nearest: (members, asked) =>
         model.random.shuffled(members).find((member) => !asked.includes(member)),

@@ -30,6 +30,7 @@ import {
 import {
   frameHeaderBytes,
   heartbeatId,
+  maxRequestId,
   type PeerMessage,
   pingKind,
   renewalKinds,
@@ -179,6 +180,7 @@ export class Dialler implements LinkOwner {
     body: Buffer,
     deadlineAtMs: number,
     onPart: PartListener | undefined,
+    isLazy = false,
   ): Deferred<Buffer> {
     const link = this.#link;
     if (link === undefined || this.#state !== 'ready') {
@@ -192,7 +194,7 @@ export class Dialler implements LinkOwner {
       return failedPeerCall('overloaded', 'the request exceeds the maximum frame size');
     }
     const reply = this.#calls.add(deadlineAtMs, onPart);
-    link.send(kind, this.#calls.lastId, link.token, body);
+    link.send(kind, this.#calls.lastId + (isLazy ? maxRequestId : 0), link.token, body);
     this.#askedAtSilentMs ??= link.silentMs;
     return reply;
   }
@@ -279,10 +281,11 @@ export class Dialler implements LinkOwner {
     const held = this.#held;
     this.#held = undefined;
     if (held !== undefined) this.#sendQueued(link, held);
+    const id = requestId % maxRequestId;
     if (kind === replyKinds.ok && requestId === heartbeatId) this.#onHeartbeat(body);
-    else if (kind === replyKinds.ok) this.#calls.resolve(requestId, body);
-    else if (kind === replyKinds.part) this.#calls.deliverPart(requestId, body);
-    else if (kind === replyKinds.refused) this.#calls.reject(requestId, body.toString());
+    else if (kind === replyKinds.ok) this.#calls.resolve(id, body);
+    else if (kind === replyKinds.part) this.#calls.deliverPart(id, body);
+    else if (kind === replyKinds.refused) this.#calls.reject(id, body.toString());
     else if (kind === renewalKinds.request) this.renew();
     else if (kind === renewalKinds.switch) link.finishTakeover();
     else link.abort(`frame type ${kind} is not a reply`);

@@ -51,6 +51,11 @@ export const maxPendingCalls = 20_000;
 /** Maximum number of requests being handled per link. Further ones are rejected with BUSY. */
 export const maxConcurrentRequests = 20_000;
 
+/** A lazy message waits this long at most for another one to share its frame. */
+export const lazyDelayMs = 10;
+/** A frame of this size is worth sending by itself. */
+export const maxLazyBytes = 64 * 1024;
+
 /** Deadlines are rounded up to this granularity, so that one timer expires many calls. */
 export const deadlineStepMs = 10;
 

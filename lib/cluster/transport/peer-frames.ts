@@ -10,7 +10,8 @@
  *
  * Kinds 1..200 are requests, and higher ones are reserved for the transport. A reply carries its
  * request's ID. The token in a reply is a reading of the responder's clock, and a request echoes
- * the latest token received (see `PeerRequest.ageMs`).
+ * the latest token received (see `PeerRequest.ageMs`). A request ID above `maxRequestId` allows a lazy
+ * reply; version 0.3.0 echoes it like any other.
  *
  * Invariant: the reader's memory use grows with the bytes received, never with a declared length,
  * and an oversized frame is rejected from its header. A long frame's buffer may be allocated in
@@ -30,6 +31,9 @@ import {
 } from '../../base/bytes.ts';
 
 export const maxRequestKind = 200;
+
+/** The highest ID of an ordinary request. It is added to the ID of a lazy one. */
+export const maxRequestId: number = 2 ** 30;
 
 export const replyKinds = {
   ok: 201,

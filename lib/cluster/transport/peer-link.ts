@@ -5,7 +5,8 @@
  *   opening -> proving -> ready -> closed        opening, proving -> refused -> closed
  *
  * Invariant: no frame is read before the handshake completes. All messages sent in one tick go out
- * in a single frame and write at the end of that tick.
+ * in a single frame and write at the end of that tick. Lazy messages may wait for a later frame, but no
+ * message overtakes another.
  */
 
 import { emptyBytes } from '../../base/bytes.ts';
@@ -22,11 +23,12 @@ import {
   connectTimeoutMs,
   handshakeTimeoutMs,
   keepaliveIntervalMs,
+  maxLazyBytes,
   maxUnsentBytes,
   refusalLingerMs,
   renewalTimeoutMs,
 } from './limits.ts';
-import { FrameReader, FrameWriter, type PeerMessage } from './peer-frames.ts';
+import { FrameReader, FrameWriter, maxRequestId, type PeerMessage } from './peer-frames.ts';
 import type { PeerLogLimiter } from './peer-log-limiter.ts';
 import { type PeerSecurity, validSecrets } from './peer-security.ts';
 import type { Socket, SocketEvents } from './sockets.ts';
@@ -77,6 +79,8 @@ export interface LinkContext {
   readonly onOutdated: OutdatedPeerListener;
   /** Schedules the link's `flush` for the end of this tick. */
   scheduleFlush(link: PeerLink): void;
+  /** Schedules it within `lazyDelayMs`. */
+  scheduleLazyFlush(link: PeerLink): void;
 }
 
 export class PeerLink implements SocketEvents {
@@ -100,6 +104,7 @@ export class PeerLink implements SocketEvents {
   #silentMs = 0;
   #staleMs = 0;
   #largestUnsentBytes = 0;
+  #isFlushScheduled = false;
   /** The link that this one is replacing. Output is held back until it has drained. */
   #predecessor: PeerLink | undefined;
 
@@ -177,9 +182,15 @@ export class PeerLink implements SocketEvents {
 
   send(kind: number, requestId: number, token: number, body: Buffer): void {
     if (this.#state !== 'ready') return;
-    if (this.#writer.bytes === 0) {
-      this.#context.scheduleFlush(this);
+    const { bytes } = this.#writer;
+    const isLazy = requestId > maxRequestId && bytes + body.length < maxLazyBytes;
+    if (bytes === 0) {
+      if (isLazy) this.#context.scheduleLazyFlush(this);
       this.#largestUnsentBytes = Math.min(this.#largestUnsentBytes, this.#unsentBytes());
+    }
+    if (!isLazy && !this.#isFlushScheduled) {
+      this.#isFlushScheduled = true;
+      this.#context.scheduleFlush(this);
     }
     this.#largestUnsentBytes = Math.max(this.#largestUnsentBytes, body.length);
     const { sent } = this.#context;
@@ -207,6 +218,7 @@ export class PeerLink implements SocketEvents {
 
   flush(): void {
     if (this.#predecessor !== undefined) return;
+    this.#isFlushScheduled = false;
     if (this.#state === 'ready' && this.#writer.bytes > 0) this.#socket?.write(this.#writer.take());
   }
 

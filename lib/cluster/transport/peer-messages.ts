@@ -92,6 +92,8 @@ export const peerMessages = {
   consensus: timed(85, 'replica'),
   /** Asks whether the receiver hears another member (failover.ts). */
   hears: foreground(86, 'open'),
+  /** Asks the receiver to send all copies of its writes at once for a while (spare-copies.ts). */
+  expedite: background(87, 'member'),
 
   // Leases and cross-group transactions
 

@@ -25,6 +25,7 @@ import { InboundLink, type InboundLinkDeps } from './inbound-link.ts';
 import {
   deadlineStepMs,
   keepaliveIntervalMs,
+  lazyDelayMs,
   maxIdleMs,
   maxUnauthenticatedLinks,
   minLinkTimeoutMs,
@@ -101,6 +102,8 @@ export class PeerTransport implements Transport {
   readonly #inboundDeps: InboundLinkDeps;
   /** Links to flush at the end of this tick. */
   #dirtyLinks: PeerLink[] = [];
+  readonly #lazyLinks = new Set<PeerLink>();
+  #lazyTimer: Timer | undefined;
   #beforeFlush: (() => void)[] = [];
   #isFlushDue = false;
   #isScheduled = false;
@@ -130,6 +133,10 @@ export class PeerTransport implements Transport {
         for (const listener of this.#outdatedListeners) listener(peer, dialled);
       },
       scheduleFlush: (link) => this.#markDirty(link),
+      scheduleLazyFlush: (link) => {
+        this.#lazyLinks.add(link);
+        this.#lazyTimer ??= system.timers.after(lazyDelayMs, () => this.flushLazy());
+      },
     };
     this.#diallerDeps = {
       context: this.#context,
@@ -215,6 +222,7 @@ export class PeerTransport implements Transport {
 
   async #stop(): Promise<void> {
     this.#keepaliveTimer?.cancel();
+    this.#lazyTimer?.cancel();
     this.#deadlines.stop();
     for (const dialler of this.#diallers.values()) dialler.end();
     for (const inbound of [...this.#unauthenticated, ...this.#inbound]) inbound.close();
@@ -265,6 +273,7 @@ export class PeerTransport implements Transport {
     body: Buffer,
     timeoutMs: number,
     onPart?: PartListener,
+    isLazy = false,
   ): Deferred<Buffer> {
     assert(kind >= 1 && kind <= maxRequestKind, 'a request kind must be in 1..200');
     const known = this.#peers.get(peer);
@@ -275,7 +284,7 @@ export class PeerTransport implements Transport {
     if (type?.isForeground === true) known.foregroundCount += 1;
     if (type?.isTimed === true) dialler.refreshToken(nowMs);
     this.#deadlines.add(nowMs + timeoutMs, nowMs);
-    return dialler.call(kind, body, nowMs + timeoutMs, onPart);
+    return dialler.call(kind, body, nowMs + timeoutMs, onPart, isLazy);
   }
 
   failPendingCalls(peer: PeerId): void {
@@ -454,6 +463,13 @@ export class PeerTransport implements Transport {
     if (!this.#isFlushDue) return;
     this.#hasFlushedEarly = true;
     this.#flush();
+  }
+
+  flushLazy(): void {
+    this.#lazyTimer?.cancel();
+    this.#lazyTimer = undefined;
+    for (const link of this.#lazyLinks) this.#markDirty(link);
+    this.#lazyLinks.clear();
   }
 
   #markDirty(link: PeerLink): void {

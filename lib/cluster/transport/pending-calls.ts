@@ -4,6 +4,7 @@
  */
 import { ChainedHashTable, type HashTableItem } from '../../base/chained-hash-table.ts';
 import { Deferred } from '../../base/maybe-promise.ts';
+import { maxRequestId } from './peer-frames.ts';
 import { type PartListener, PeerError } from './transport.ts';
 
 class PendingCall implements HashTableItem<PendingCall> {
@@ -21,8 +22,8 @@ class PendingCall implements HashTableItem<PendingCall> {
   }
 }
 
-/** IDs wrap around at this value, so that V8 can keep them as unboxed small integers. */
-const maxId = 2 ** 30;
+/** With `maxRequestId` added, an ID must still fit in 31 bits. */
+const maxId = maxRequestId - 1;
 
 export class PendingCalls {
   readonly #pending = new ChainedHashTable<PendingCall>();

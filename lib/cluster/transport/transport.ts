@@ -195,6 +195,8 @@ export interface Transport {
   /**
    * Sends a request and resolves with the reply body. Rejects with a `PeerError`. `onPart` receives
    * the handler's partial replies in order, until the call ends.
+   *
+   * A lazy request and its reply each wait for the next frame on their link, or for `lazyDelayMs`.
    */
   call(
     peer: PeerId,
@@ -202,6 +204,7 @@ export interface Transport {
     body: Buffer,
     timeoutMs: number,
     onPart?: PartListener,
+    isLazy?: boolean,
   ): Deferred<Buffer>;
   /**
    * Runs the callback once at the end of this tick, before buffered messages are sent. Its calls and
@@ -213,6 +216,8 @@ export interface Transport {
    * for the next one, so that a busy link needs no additional frame.
    */
   flush(): void;
+  /** Sends the waiting lazy messages at the end of this tick. */
+  flushLazy(): void;
   /** Fails all pending calls to the peer with `timeout`. Call it when the peer is marked down. */
   failPendingCalls(peer: PeerId): void;
   isConnected(peer: PeerId): boolean;

@@ -26,6 +26,7 @@ import type { LeadershipView, OperationSettings, SlotHashes, TermsView } from '.
 import type { ExpiryBarrier } from '../quorum/expiry-barrier.ts';
 import type { PendingCommits } from '../quorum/pending-commits.ts';
 import type { SloppyWriteTracker } from '../quorum/sloppy-write-tracker.ts';
+import type { SpareCopies } from '../quorum/spare-copies.ts';
 import type { UnfencedWrites } from '../quorum/unfenced-writes.ts';
 import type { UnreplicatedTransactions } from '../quorum/unreplicated-transactions.ts';
 
@@ -37,6 +38,7 @@ export interface ReplicationComponents {
   readonly failover: Failover;
   readonly fullDisks: Pick<FullDisks, 'isFull'>;
   readonly sloppyWrites: SloppyWriteTracker;
+  readonly spareCopies: SpareCopies;
   readonly transport: Transport;
   readonly ring: RingView;
   readonly replica: Replica;

@@ -264,10 +264,14 @@ export class RingReader implements KeyspaceReader, GroupReader {
   }
 
   countReplicas(db: number, key: Buffer, w: number): MaybePromise<number> {
-    return countKeyReplicas(this.#deps, this.#deps.locator.locate(db, key), w);
+    const { locator, ring, spareCopies } = this.#deps;
+    const recordKey = locator.locate(db, key);
+    spareCopies.expedite(ring.ownersOf(recordKey.slot));
+    return countKeyReplicas(this.#deps, recordKey, w);
   }
 
   countSlotReplicas(slots: readonly number[], w: number): MaybePromise<readonly number[]> {
+    this.#deps.spareCopies.expedite(this.#deps.ring.active);
     return countSlotReplicas(this.#deps, slots, w);
   }
 

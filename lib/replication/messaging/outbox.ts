@@ -59,9 +59,11 @@ export function callMember(
     readonly kind: number;
     readonly body: Buffer;
     readonly onPart?: (part: Buffer) => void;
+    readonly isLazy?: boolean;
   },
   timeoutMs: number,
 ): Deferred<Buffer> {
   if (ring.isDown(member)) return failedPeerCall('unreachable');
-  return transport.call(ring.idOf(member), message.kind, message.body, timeoutMs, message.onPart);
+  const { kind, body, onPart, isLazy } = message;
+  return transport.call(ring.idOf(member), kind, body, timeoutMs, onPart, isLazy);
 }

@@ -25,6 +25,7 @@ import { callMember } from '../messaging/outbox.ts';
 import type { DamageTracker } from '../quorum/damage-tracker.ts';
 import type { LeadershipView, PeerCallDeps, SlotHashes, TermsView } from '../quorum/deps.ts';
 import type { PendingCommits } from '../quorum/pending-commits.ts';
+import type { SpareCopies } from '../quorum/spare-copies.ts';
 import type { UnfencedWrites } from '../quorum/unfenced-writes.ts';
 import type { UnreplicatedTransactions } from '../quorum/unreplicated-transactions.ts';
 import type { AcceptorDeps } from './acceptor.ts';
@@ -65,6 +66,7 @@ export interface ConsensusDeps extends PeerCallDeps {
   readonly leadership: Pick<LeadershipView, 'changes'>;
   readonly pendingCommits: Pick<PendingCommits, 'failures'>;
   readonly replica: Pick<Replica, 'actors'>;
+  readonly spareCopies: SpareCopies;
   readonly terms: TermsView;
   readonly unfenced: UnfencedWrites;
   readonly store: Pick<Store, 'space' | 'syncWaitMs'>;
@@ -133,8 +135,9 @@ export class Consensus {
       hasQuorum: (slots) => this.hasQuorum(slots),
       isSyncSlow: (members) => store.syncWaitMs > 0 && store.syncWaitMs > ring.roundTripMs(members),
       nearest: (members, asked) => ring.nearest(members, asked),
-      call: (member, request) =>
-        member === ring.self ? this.#callSelf(request) : this.#call(member, request),
+      spareCopies: deps.spareCopies,
+      call: (member, request, isLazy) =>
+        member === ring.self ? this.#callSelf(request) : this.#call(member, request, isLazy),
       settle: (member, id) => this.#settle(member, id),
     });
     this.holdings = new SlotHoldings({
@@ -263,19 +266,19 @@ export class Consensus {
     );
   }
 
-  #call(member: number, request: OrderedRequest): Deferred<CallResult> {
+  #call(member: number, request: OrderedRequest, isLazy = false): Deferred<CallResult> {
     const deps = this.#deps;
     const body = encodeOrderedMessage({ settled: this.#settled[member] ?? noIds, request });
     this.#settled[member] = undefined;
     this.#overdue[member] = false;
     const sentAtMs = deps.system.clock.monotonicMs();
     const timeoutMs = timeoutForSize(deps, 10 * body.length);
-    return callMember(deps, member, { kind: peerKinds.consensus, body }, timeoutMs).then(
+    return callMember(deps, member, { kind: peerKinds.consensus, body, isLazy }, timeoutMs).then(
       (bytes) => {
         const response = decodeOrderedResponse(bytes.length > 1 ? pooledCopy(bytes) : bytes);
         const nowMs = deps.system.clock.monotonicMs();
         this.#heardAtMs[member] = nowMs;
-        deps.background.observe(nowMs - sentAtMs);
+        if (!isLazy) deps.background.observe(nowMs - sentAtMs);
         if (response.status === 'ok' && response.unfencedSlots !== undefined)
           this.holdings.markIncomplete(response.unfencedSlots);
         if (response.status === 'other-layout')

@@ -9,6 +9,7 @@
 
 import { Deferred, type Listener } from '../../base/maybe-promise.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
+import type { SpareCopies } from '../quorum/spare-copies.ts';
 import type { Claim, Proposal } from './acceptor-core.ts';
 import { isQuorum, type OwnerSets } from './election-core.ts';
 import type { OrderedRequest } from './ordered-messages.ts';
@@ -19,8 +20,9 @@ export interface SenderDeps {
   readonly system: Pick<System, 'timers'>;
   /** True if a local log sync takes longer than a round trip to the nearest peer among `members`. */
   isSyncSlow(members: readonly number[]): boolean;
+  readonly spareCopies: Pick<SpareCopies, 'choosePromptOwner' | 'expediteOwn'>;
   /** Calls a member, which may be this node. */
-  call(member: number, request: OrderedRequest): Deferred<CallResult>;
+  call(member: number, request: OrderedRequest, isLazy?: boolean): Deferred<CallResult>;
   /** Tells a member that a majority has applied the proposal. The notice may be delayed or lost. */
   settle(member: number, id: number): void;
 }
@@ -52,6 +54,8 @@ export class ProposalSender {
   #awaitsSelf = false;
   /** True if this node and any one follower form a majority, so followers apply on accepting. */
   #isDecisive = false;
+  /** The follower that is expected to complete the majority. The other one is called lazily. */
+  #prompt: number | undefined;
 
   constructor(deps: SenderDeps, proposal: Proposal, sets: OwnerSets, listener: SenderListener) {
     this.#deps = deps;
@@ -62,13 +66,15 @@ export class ProposalSender {
     this.#layout = proposal.layout;
   }
 
-  propose(w: number): Deferred<boolean> {
+  propose(w: number, mayDelay: boolean): Deferred<boolean> {
     const { self } = this.#deps;
     const members = this.#members;
     this.#w = w;
     this.#awaitsSelf = members.includes(self);
     const needsOneFollower = this.#awaitsSelf && this.#sets.length === 1 && members.length <= 3;
     this.#isDecisive = needsOneFollower && !this.#deps.isSyncSlow(members);
+    if (this.#isDecisive && mayDelay && w === 0)
+      this.#prompt = this.#deps.spareCopies.choosePromptOwner(members);
     for (let at = 0; at < members.length; at += 1)
       this.#progress[members[at] as number] = progress.asked;
     const request = { op: 'accept', isDecisive: false, proposal: this.#proposal } as const;
@@ -87,6 +93,10 @@ export class ProposalSender {
 
   onAcceptResult(member: number, result: CallResult): void {
     const isSelf = member === this.#deps.self;
+    if (!isSelf && this.#prompt !== undefined && this.#phase === 'proposed') {
+      const isExpected = member === this.#prompt && result.status === 'ok';
+      if (!isExpected) this.#deps.spareCopies.expediteOwn();
+    }
     if (result.status !== 'ok') this.#onDeclined(member, result);
     else {
       this.#progress[member] = this.#isDecisive && !isSelf ? progress.applied : progress.accepted;
@@ -111,8 +121,12 @@ export class ProposalSender {
   #sendDecisive(): void {
     const members = this.#members;
     const request = { op: 'accept', isDecisive: true, proposal: this.#proposal } as const;
-    for (let at = 0; at < members.length; at += 1)
-      if (members[at] !== this.#deps.self) this.#send(members[at] as number, request);
+    const prompt = this.#prompt;
+    for (let at = 0; at < members.length; at += 1) {
+      const member = members[at] as number;
+      if (member !== this.#deps.self)
+        this.#send(member, request, prompt !== undefined && member !== prompt);
+    }
   }
 
   #onDeclined(member: number, result: CallResult): void {
@@ -168,9 +182,9 @@ export class ProposalSender {
     return isQuorum(this.#sets, (member) => (this.#progress[member] as number) >= atLeast, w);
   }
 
-  #send(member: number, request: OrderedRequest): void {
+  #send(member: number, request: OrderedRequest, isLazy = false): void {
     this.#deps
-      .call(member, request)
+      .call(member, request, isLazy)
       .addListener(new OwnerCall(this, member, request.op === 'learn'));
   }
 }

@@ -144,10 +144,15 @@ export class Proposer {
   /**
    * Resolves once this node and a majority have applied the proposal. Unless `w` is 0, it also waits for
    * that many owners, and resolves with false if they fail. After a rejection, the proposal may still be
-   * chosen. `onMissed` is called for owners that lack a chosen proposal.
+   * chosen. `onMissed` is called for owners that lack a chosen proposal. `mayDelay` allows a lazy copy.
    */
-  propose(proposal: Proposal, w: number, onMissed: (member: number) => void): Deferred<boolean> {
-    return this.#senderOf(proposal, onMissed).propose(w);
+  propose(
+    proposal: Proposal,
+    w: number,
+    onMissed: (member: number) => void,
+    mayDelay = false,
+  ): Deferred<boolean> {
+    return this.#senderOf(proposal, onMissed).propose(w, mayDelay);
   }
 
   /** Finishes proposals whose proposer may have failed (rule: proposal recovery). */

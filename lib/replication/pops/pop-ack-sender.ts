@@ -1,6 +1,6 @@
 /**
- * Notifies owners that popped elements have reached their clients, with one message per owner per
- * tick. An owner that is marked down may still hold the pops, because it may be starting, stalled
+ * Notifies owners that popped elements have reached their clients, with one lazy message per owner
+ * per tick. An owner that is marked down may still hold the pops, because it may be starting, stalled
  * or partitioned. It is therefore notified when it is back up, except of pops made well after it
  * went down, which it never received.
  *
@@ -97,7 +97,7 @@ export class PopAckSender {
     }
     const body = encodePopAcks(acks.flatMap(({ numbers }) => numbers));
     transport
-      .call(ring.idOf(owner), peerKinds.ackPops, body, settings().timeoutMs)
+      .call(ring.idOf(owner), peerKinds.ackPops, body, settings().timeoutMs, undefined, true)
       .listen(noop, fail);
   }
 

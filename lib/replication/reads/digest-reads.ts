@@ -303,6 +303,7 @@ class DigestRead<T> extends OwnerQuery implements BatchedRequest {
     const settle = (): void => this.outcome.resolve(mapper.fromMerged(merged, isReplicated));
     if (isReplicated || !mapper.needsWriteBack) settle();
     else {
+      this.#deps.spareCopies.expedite(this.owners);
       const queried = [ring.self, ...this.#same, ...others.map(({ member }) => member)];
       const spares = countsOnlyOwners(this.#deps, recordKey, this.#query.strict, this.needed)
         ? this.owners.filter((owner) => !queried.includes(owner))

@@ -40,6 +40,7 @@ import {
   ReadQuorumTracker,
   type ReplicaResponse,
 } from '../quorum/read-quorum-tracker.ts';
+import type { SpareCopies } from '../quorum/spare-copies.ts';
 import type { UnreplicatedTransactions } from '../quorum/unreplicated-transactions.ts';
 import { OwnerQuery } from './owner-query.ts';
 import {
@@ -56,6 +57,7 @@ export interface QuorumReadDeps extends PeerCallDeps {
   readonly background: AdmissionController;
   readonly counts: OperationCounts;
   readonly deadline: TimeoutQueue;
+  readonly spareCopies: Pick<SpareCopies, 'expedite'>;
   readonly hedge: TimeoutQueue;
   readonly hints: HintStore;
   readonly mac: (bytes: Buffer) => Buffer;

@@ -43,6 +43,7 @@ import { DamageTracker } from '../../replication/quorum/damage-tracker.ts';
 import { ExpiryBarrier } from '../../replication/quorum/expiry-barrier.ts';
 import { PendingCommits } from '../../replication/quorum/pending-commits.ts';
 import { SloppyWriteTracker } from '../../replication/quorum/sloppy-write-tracker.ts';
+import { SpareCopies } from '../../replication/quorum/spare-copies.ts';
 import { UnfencedWrites } from '../../replication/quorum/unfenced-writes.ts';
 import { UnreplicatedTransactions } from '../../replication/quorum/unreplicated-transactions.ts';
 import type { Store } from '../../storage/engine/store.ts';
@@ -310,6 +311,7 @@ function assembleComponents(deps: RingComponentsDeps, created: CreatedComponents
       isResuming: () => created.leadership.isResuming,
       cutoffMs: () => busy.cutoffMs(system.clock.monotonicMs()) - settings().timeoutMs,
     }),
+    spareCopies: new SpareCopies({ ring, settings, system, transport: deps.transport }),
     pendingCommits: new PendingCommits(),
     unfenced: new UnfencedWrites(),
     unreplicated: new UnreplicatedTransactions(),

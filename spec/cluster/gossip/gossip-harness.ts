@@ -342,6 +342,8 @@ export class GossipNode implements Transport {
 
   flush(): void {}
 
+  flushLazy(): void {}
+
   beforeFlush(run: () => void): void {
     run();
   }

@@ -41,6 +41,7 @@ class Pair {
       },
       beforeFlush: (run) => run(),
       flush: () => {},
+      flushLazy: () => {},
       failPendingCalls: () => undefined,
       isConnected: (peer) => this.joined && peer === other,
       sendHeartbeat: () => undefined,

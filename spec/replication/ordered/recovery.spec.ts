@@ -42,6 +42,7 @@ function createNodes(owners: readonly (readonly number[])[]) {
       votersOf: (slot) => voters[slot] ?? [],
       canRecoverSeparately: () => true,
       hasQuorum: () => true,
+      spareCopies: { choosePromptOwner: () => undefined, expediteOwn: noop },
       isSyncSlow: () => false,
       nearest: (members, asked) => members.find((member) => !asked.includes(member)),
       call: (member, request) => call(self, member, request),

@@ -205,7 +205,12 @@ export class OrderedCommit implements RequestWait {
     this.#undecided = draft;
     const w = draft.voters.every(({ length }) => draft.w <= majorityOf(length)) ? 0 : draft.w;
     consensus.proposer
-      .propose(proposal, w, (owner) => this.#storeHints(owner, draft))
+      .propose(
+        proposal,
+        w,
+        (owner) => this.#storeHints(owner, draft),
+        draft.batches.every(this.#hasOverlappingReads),
+      )
       .listen(
         (hasAllCopies) => {
           consensus.ownWrites.delete(id);
@@ -223,6 +228,12 @@ export class OrderedCommit implements RequestWait {
         },
       );
   }
+
+  /** True if every read quorum includes one of the owners that store the batch at once. */
+  readonly #hasOverlappingReads = ({ rows }: OrderedBatch): boolean => {
+    const { n, r } = this.#deps.settings().quorum(rows[0]?.recordKey.db ?? 0);
+    return r + majorityOf(n) > n;
+  };
 
   /** Starts the next proposal, which shares a log append with these rows. */
   #onDecided(draft: ProposalDraft): void {
