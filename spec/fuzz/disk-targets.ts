@@ -19,7 +19,9 @@ import {
   parseHintKey,
 } from '../../lib/storage/engine/keys.ts';
 import { isRowIntact } from '../../lib/storage/engine/row.ts';
+import { encodeCollectionMeta } from '../../lib/storage/records/base-snapshots.ts';
 import { FlushTimestamps } from '../../lib/storage/records/flush-timestamps.ts';
+import { createPack, type Pack, PackCursor, readPacks } from '../../lib/storage/records/packs.ts';
 import {
   decodeRecordRow,
   encodeRecordRow,
@@ -43,6 +45,11 @@ const stored = records.map(
   }),
 );
 
+function samplePack(index: number): Pack {
+  const elements = generateArray(3, (at) => ({ name: `f${at}`, value: 'x'.repeat(70 * at) }));
+  return createPack({ actor: index + 1, timestamp: 1000 }, 1, elements);
+}
+
 const batch = { number: 9, first: 2, count: -3, low: 4, high: 5, ceiling: 6 };
 
 export const diskTargets: readonly FuzzTarget[] = [
@@ -61,6 +68,16 @@ export const diskTargets: readonly FuzzTarget[] = [
     (row) => decodeBatchRow(batchKey(9), row, crc32),
     [StoreError],
   ),
+  codecTarget<readonly Pack[]>('packs', {
+    values: generateArray(3, (count) => generateArray(count, samplePack)),
+    write: (packs) => encodeCollectionMeta(1, [], packs),
+    read: (value): readonly Pack[] => {
+      const packs = readPacks(value);
+      for (const pack of packs) new PackCursor(pack).seek('missing');
+      return packs;
+    },
+    sized: (count) => generateArray(count, samplePack),
+  }),
   codecTarget('data key', {
     values: generateArray(9, (index) => parseDataKey(sampleRecordKey(index).storageKey)),
     write: (key) => dataKey(key, key.key, key.element),

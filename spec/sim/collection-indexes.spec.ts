@@ -202,6 +202,7 @@ describe('the index of a collection in chunks', () => {
     const ring = await new SimRing(1, { nodes: 1 }).bootstrap();
     await pipeline(ring, [
       ['SADD', 'draft', ...old],
+      ['SADD', 'set', 'packed'],
       ['SADD', 'set', 'old0'],
     ]);
     await ring.time.advance(1000);

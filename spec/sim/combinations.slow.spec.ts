@@ -8,6 +8,7 @@ const bulkCommands = [
   ...['RENAME', 'COPY', 'RESTORE', 'DYN.RESTORE', 'SUNIONSTORE', 'ZUNIONSTORE', 'ZRANGESTORE'],
   ...['SORT', 'HDEL', 'SREM', 'ZREM', 'ZREMRANGEBYRANK', 'LTRIM', 'XTRIM'],
 ];
+const packed = ['hash', 'set', 'zset', 'list'].map((type) => `${type} packed`);
 const events = ['clean restarts', 'crashes', 'purges', 'evictions'];
 
 /** Runs at least `minRuns` seeds, and further ones until all `wanted` states have been reached. */
@@ -25,14 +26,16 @@ describe('combinations of collection features', () => {
   it('match the model on a single node, for every type in every stored form', () =>
     expectClean('combinations', 50, [
       ...collectionTypes.flatMap((type) => [...forms, 'expired'].map((form) => `${type} ${form}`)),
+      ...packed,
       ...bulkCommands.map((name) => `chunks by ${name}`),
       ...events,
       ...['fields expired', 'crashes during a command'],
     ]));
 
-  it('match the model in a ring, for every type in chunks', () =>
+  it('match the model in a ring, for every type in chunks and packs', () =>
     expectClean('combinations-ring', 10, [
       ...collectionTypes.map((type) => `${type} chunks`),
+      ...packed,
       ...events,
       'outages',
     ]));

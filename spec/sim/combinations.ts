@@ -7,7 +7,8 @@ import { isDeepStrictEqual } from 'node:util';
 import { fromMapKey, mapKey } from '../../lib/base/bytes.ts';
 import { elementKindOf, isChunkKey, parentKeyOf } from '../../lib/storage/engine/element-keys.ts';
 import { expandInlineRow, isInlineKey } from '../../lib/storage/engine/inline/inline-row.ts';
-import { parseDataKey } from '../../lib/storage/engine/keys.ts';
+import { keyFamilies, parseDataKey } from '../../lib/storage/engine/keys.ts';
+import { isPackedRow } from '../../lib/storage/records/stored-record.ts';
 import { headerKey } from '../../lib/storage/replica/indexes/index-rows.ts';
 import {
   anyReply,
@@ -322,6 +323,10 @@ class CombinationRun {
     const reached = new Set<string>();
     for (const [name, row] of rows) {
       const stored = fromMapKey(name);
+      if (stored[0] === keyFamilies.data && !parentKeyOf(stored) && isPackedRow(row)) {
+        const type = this.#model.get(`${parseDataKey(stored).key}`)?.type;
+        if (type !== undefined) reached.add(`${type} packed`);
+      }
       for (const element of elementKeysIn(stored, row)) {
         const parent = parentKeyOf(element) as Buffer;
         const type = this.#model.get(`${parseDataKey(parent).key}`)?.type;

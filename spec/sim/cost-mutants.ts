@@ -27,4 +27,40 @@ export const costMutants: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'packed-tombstone-purged',
+    why: 'the tombstone of a packed element is purged, so its value returns',
+    spec: 'spec/sim/packs.spec.ts',
+    edits: [
+      {
+        file: 'lib/storage/replica/record-maintenance.ts',
+        find: 'if (!(await this.#rows.read(meta, isPacked))) return false;',
+        replace: 'return false;',
+      },
+    ],
+  },
+  {
+    name: 'concurrent-pack-dropped',
+    why: 'metadata that replaces two creations drops their packs',
+    spec: 'spec/sim/packs.spec.ts',
+    edits: [
+      {
+        file: 'lib/storage/records/base-snapshots.ts',
+        find: 'activeSnapshots(record), activePacks(record));',
+        replace: 'activeSnapshots(record), activePacks(record).slice(0, 1));',
+      },
+    ],
+  },
+  {
+    name: 'lazy-message-stranded',
+    why: 'a lazy message waits until another one is sent',
+    spec: 'spec/sim/spare-copies.spec.ts',
+    edits: [
+      {
+        file: 'lib/cluster/transport/peer-link.ts',
+        find: 'if (isLazy) this.#context.scheduleLazyFlush(this);',
+        replace: '',
+      },
+    ],
+  },
 ];

@@ -4,7 +4,8 @@ import { keyFamilies } from '../../lib/storage/engine/keys.ts';
 import { SimRing } from './sim-ring.ts';
 
 const range = (length: number): number[] => Array.from({ length }, (_, at) => at);
-const fields = range(60).flatMap((field) => [field, 1]);
+/** Those that do not fit in a pack have records. */
+const fields = range(200).flatMap((field) => [field, 1]);
 const isEntry = (key: Buffer): boolean => key[0] === keyFamilies.keyList;
 
 async function scan(

@@ -9,6 +9,11 @@ const limit = 100_000;
 const value = 'x'.repeat(900);
 const range = (length: number) => Array.from({ length }, (_, at) => at);
 const fields = (count: number, bytes = 20) => range(count).flatMap((at) => [at, 'x'.repeat(bytes)]);
+/** Creates a hash whose fields have rows of their own, because the key exists already. */
+const hashOfRows = (key: number, count: number) => [
+  ['HSET', key, 0, ''],
+  ['HSET', key, ...fields(count)],
+];
 const outOfMemory = /^-OOM command not allowed when used memory > 'maxmemory'/;
 
 function directivesFor(policy: string, maxmemory = limit) {
@@ -82,6 +87,7 @@ for (const nodes of [1, 3]) {
 
     it('does not evict live keys for the rows of a large deleted collection', async () => {
       const ring = await start(nodes, 'allkeys-lru', 700_000);
+      await write(ring, [['SADD', 'large', 0]]);
       for (const part of range(8))
         await write(ring, [['SADD', 'large', ...range(1000).map((at) => 1000 * part + at)]]);
       await write(ring, strings('live', 10));
@@ -112,7 +118,7 @@ for (const nodes of [1, 3]) {
 
     it('reads little more than the collections that it evicts', async () => {
       const ring = await start(nodes, 'allkeys-lru');
-      const hashes = (from: number) => range(100).map((at) => ['HSET', from + at, ...fields(20)]);
+      const hashes = (from: number) => range(100).flatMap((at) => hashOfRows(from + at, 20));
       await write(ring, hashes(0));
       const scanned = await countScannedRows(() => write(ring, hashes(100)));
       expect(await ring.run(0, 'DBSIZE')).to.be.below(100);
@@ -123,7 +129,7 @@ for (const nodes of [1, 3]) {
       const ring = await start(nodes, 'allkeys-lru');
       await write(
         ring,
-        range(100).map((at) => ['HSET', at, ...fields(20)]),
+        range(100).flatMap((at) => hashOfRows(at, 20)),
       );
       await ring.time.advance(500);
       const evicted = 100 - Number(await ring.run(0, 'DBSIZE'));
@@ -181,7 +187,7 @@ describe('maxmemory with more keys than the sampler remembers', () => {
 
   it('evicts the oldest keys of all databases', async () => {
     const ring = await start(1, 'allkeys-lru', 600_000);
-    const hashes = (from: number) => range(700).map((at) => ['HSET', from + at, ...fields(4)]);
+    const hashes = (from: number) => range(700).flatMap((at) => hashOfRows(from + at, 4));
     await write(ring, [['SELECT', 3], ...hashes(0)]);
     for (const round of range(3)) {
       await ring.time.advance(1000);

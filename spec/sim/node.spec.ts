@@ -392,15 +392,16 @@ describe('a single node', () => {
   it('cleans up the elements of collections that were replaced just before a crash', async () => {
     const node = await new SimNode(10).start();
     const changes = ['SET a x', 'COPY other b REPLACE', 'DEL c', 'HSET c new 1'];
-    for (const key of ['a', 'b', 'c']) await node.run('HSET', key, 'old', 1, 'older', 1);
+    for (const key of ['a', 'b', 'c'])
+      for (const field of ['packed', 'older', 'old']) await node.run('HSET', key, field, 1);
     await node.run('HSET', 'other', 'new', 1);
     for (const change of changes) await node.run(...change.split(' '));
     node.crash('process');
     await node.start();
     await node.verified();
     await node.time.advance(1000);
-    // One string, plus three hashes with a metadata record and one field each.
-    expect((await infoOf(node, 'dynamo')).get('records')).to.equal('7');
+    // One string and three packed hashes.
+    expect((await infoOf(node, 'dynamo')).get('records')).to.equal('4');
     for (const key of ['b', 'c']) expect(await node.run('HKEYS', key)).to.deep.equal(['new']);
   });
 

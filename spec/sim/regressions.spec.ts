@@ -86,7 +86,7 @@ describe('a transaction that waits for its leases during a layout change', () =>
     // Executing at a former owner would have copied the keys back to it.
     let records = 0;
     for (const node of ring.present) records += Number((await ring.info(node)).get('records'));
-    expect(records, 'a key and a field at three owners').to.equal(pairs.flat().length * 2 * 3);
+    expect(records, 'each key at three owners').to.equal(pairs.flat().length * 3);
   });
 });
 

@@ -226,7 +226,8 @@ describe('a script that accesses many uncached keys', () => {
   for (const nodes of [1, 3]) {
     it(`needs at most five runs even with heavy computation between keys, on ${nodes} node(s)`, async () => {
       const ring = await new SimRing(6, { nodes }).bootstrap();
-      for (const at of numbers(200)) await ring.run(0, 'HSET', `h${at}`, 'f', 'v');
+      for (const at of numbers(200))
+        for (const value of ['packed', 'v']) await ring.run(0, 'HSET', `h${at}`, 'f', value);
       await restart(ring);
       expect(await runsFor(ring, 200, 'for j = 1, 10000 do end')).to.be.within(1, 5);
     });
@@ -236,7 +237,8 @@ describe('a script that accesses many uncached keys', () => {
     const ring = await new SimRing(7, { nodes: 1 }).bootstrap();
     let maxRuns = 0;
     for (const at of numbers(500)) {
-      await ring.run(0, 'HSET', `h${at}`, 'f', 'v');
+      // The second write gives the field a row, so that the hash must be loaded.
+      for (const value of ['packed', 'v']) await ring.run(0, 'HSET', `h${at}`, 'f', value);
       if (at % 10 === 9) maxRuns = Math.max(maxRuns, await runsFor(ring, at + 1));
     }
     expect(maxRuns).to.be.within(2, 5);

@@ -2,13 +2,13 @@
  * The encoding of a record on disk and on the wire. It is canonical: equal records have equal bytes
  * and any other encoding is rejected, so records can be compared and hashed without decoding them.
  *
- *   u8      format version: 2 if a sibling has a counter, otherwise 1
+ *   u8      format version: 3 if a sibling has packs, else 2 if one has a counter, else 1
  *   varint  actors n, varint siblings m
  *   n times actor (6 bytes) | timestamp (7 bytes)                  the version vector
  *   m times varint index of its actor in the vector | timestamp (7) | u8 kind and flags
  *           | order (7) if it differs from the timestamp | expireAtMs (7) if not 0
  *           | varint length | bytes
- *   m times counter (counters/counter-codec.ts), only in format 2
+ *   m times counter (counters/counter-codec.ts), only in formats 2 and 3
  *
  * Integers are big-endian, and varints are shortest-form LEB128. A typical record (one actor, one
  * sibling, no expiry) has 25 bytes of overhead. A plain GET needs only the winning sibling, which
@@ -33,6 +33,7 @@ import type { Timestamp } from './hybrid-clock.ts';
 import {
   findRecordViolation,
   hasCounter,
+  hasPacks,
   type Record,
   type Sibling,
   type SiblingKind,
@@ -42,6 +43,7 @@ import type { Dot, VersionVector } from './version-vector.ts';
 
 export const recordFormat = 1;
 export const counterRecordFormat = 2;
+export const packedRecordFormat = 3;
 export const actorBytes = 6;
 export const dotBytes = actorBytes + timestampBytes;
 /**
@@ -73,8 +75,14 @@ export function recordBytes({ vv, siblings }: Record): number {
     if (sibling.order !== sibling.dot.timestamp) total += timestampBytes;
     if (sibling.expireAtMs !== 0) total += timestampBytes;
   }
-  if (hasCounter(siblings)) for (const { counter } of siblings) total += counterBytes(counter);
+  if (formatOf(siblings) !== recordFormat)
+    for (const { counter } of siblings) total += counterBytes(counter);
   return total;
+}
+
+function formatOf(siblings: readonly Sibling[]): number {
+  for (const sibling of siblings) if (hasPacks(sibling)) return packedRecordFormat;
+  return hasCounter(siblings) ? counterRecordFormat : recordFormat;
 }
 
 export function encodeRecord(record: Record): Buffer {
@@ -85,13 +93,14 @@ export function encodeRecord(record: Record): Buffer {
 
 /** Encodes a record into `target`, copying its values. Returns the offset after the record. */
 export function writeRecord(target: Buffer, offset: number, { vv, siblings }: Record): number {
-  const isCounter = hasCounter(siblings);
-  target[offset] = isCounter ? counterRecordFormat : recordFormat;
+  const format = formatOf(siblings);
+  target[offset] = format;
   let at = writeVarint(target, vv.length, offset + 1);
   at = writeVarint(target, siblings.length, at);
   at = writeDots(target, vv, at);
   for (const sibling of siblings) at = writeSibling(target, at, vv, sibling);
-  if (isCounter) for (const { counter } of siblings) at = writeCounter(target, at, counter);
+  if (format !== recordFormat)
+    for (const { counter } of siblings) at = writeCounter(target, at, counter);
   return at;
 }
 
@@ -125,7 +134,8 @@ export function decodeRecord(source: Buffer, start = 0, end: number = source.len
   const vv = readDots(reader, actors);
   const siblings = new Array<Sibling>(count);
   for (let at = 0; at < count; at += 1) siblings[at] = readSibling(reader, vv);
-  if (source[start] === counterRecordFormat) readCounters(reader, siblings);
+  if (source[start] !== recordFormat) readCounters(reader, siblings);
+  if (source[start] !== formatOf(siblings)) throw reader.notCanonical();
   reader.expectEnd();
   const record = { vv, siblings };
   const violation = findRecordViolation(record);
@@ -372,7 +382,6 @@ function readCounters(reader: ByteReader, siblings: Sibling[]): void {
     const counter = readCounter(reader);
     if (counter !== undefined) siblings[at] = { dot, order, kind, expireAtMs, bytes, counter };
   }
-  if (!hasCounter(siblings)) throw reader.notCanonical();
 }
 
 function decodeKind(code: number): SiblingKind {
@@ -382,7 +391,7 @@ function decodeKind(code: number): SiblingKind {
 }
 
 function checkFormat(format: number): void {
-  if (format === recordFormat || format === counterRecordFormat) return;
+  if (format >= recordFormat && format <= packedRecordFormat) return;
   throw new CodecError(`record format ${format} is not supported by this version`);
 }
 

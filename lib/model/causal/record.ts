@@ -18,7 +18,7 @@
  */
 
 import { assert } from '../../base/assert.ts';
-import { maxU48 } from '../../base/bytes.ts';
+import { maxU48, readU48 } from '../../base/bytes.ts';
 import type { Counter } from '../counters/counter.ts';
 import type { Timestamp } from './hybrid-clock.ts';
 import {
@@ -36,10 +36,9 @@ import {
 /**
  * These codes are stored on disk: only append new ones, and keep them below 64.
  *
- * `collection` means that the key's elements are stored as separate records; the sibling's single
- * byte is the collection type. `chunkOverride` appears only in element records, next to or instead
- * of the value. It means that a chunk also contains the element and that the chunk's copy is
- * obsolete.
+ * `collection` means that the key has elements; the sibling's first byte is the collection type.
+ * `chunkOverride` appears only in element records, next to or instead of the value. It means that a
+ * chunk also contains the element and that the chunk's copy is obsolete.
  */
 export const siblingKind = { value: 1, tombstone: 2, collection: 3, chunkOverride: 4 } as const;
 export type SiblingKind = (typeof siblingKind)[keyof typeof siblingKind];
@@ -62,6 +61,15 @@ export interface Sibling {
 export function hasCounter(siblings: readonly Sibling[]): boolean {
   for (const { counter } of siblings) if (counter !== undefined) return true;
   return false;
+}
+
+/** True if the sibling is a collection's metadata and contains elements (storage/records/packs.ts). */
+export function hasPacks({ kind, bytes }: Sibling): boolean {
+  return kind === siblingKind.collection && startsWithPacks(bytes);
+}
+
+export function startsWithPacks(metadata: Buffer): boolean {
+  return metadata.length >= 7 && readU48(metadata, 1) === 0;
 }
 
 /** The replicated state of a key or a collection element. A record without siblings is deleted. */

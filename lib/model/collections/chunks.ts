@@ -35,7 +35,7 @@ export class ChunkWriter {
   }
 
   add(name: string, value: string): void {
-    this.#text += varintText(name.length) + varintText(value.length) + name + value;
+    this.#text += entryText(name, value);
     if (this.#text.length >= this.#chunkBytes) this.#close();
   }
 
@@ -77,6 +77,11 @@ export function* decodeChunk(chunk: Buffer): Generator<Pick<Element, 'name' | 'v
     at = valueStart + valueBytes;
     yield { name, value: readLatin1(chunk, valueStart, at) };
   }
+}
+
+/** Encodes an element as a latin1 string. */
+export function entryText(name: string, value: string): string {
+  return varintText(name.length) + varintText(value.length) + name + value;
 }
 
 /** Encodes a varint as a latin1 string. */

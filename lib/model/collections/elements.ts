@@ -95,6 +95,15 @@ export class Elements {
     return this.#watchers.length > 0;
   }
 
+  /** True if one more element of this size would not move the collection to pages. */
+  staysSmallWith(bytes: number): boolean {
+    const { maxSmallBytes, maxSmallElements } = this.#limits;
+    const { size, textBytes } = this.#store;
+    return (
+      this.paged === undefined && size < maxSmallElements && textBytes + bytes <= maxSmallBytes
+    );
+  }
+
   has(name: string): boolean {
     return this.#store.has(name);
   }

@@ -21,6 +21,7 @@ import type { ShareReport } from '../../model/counters/folding.ts';
 import { deletedRecordsCounter, expiredRecordsCounter } from '../../storage/records/counters.ts';
 import { supersedes } from '../../storage/records/incoming.ts';
 import { activeSnapshotsInRow, storedCollectionKind } from '../../storage/records/meta-row.ts';
+import { dotsOfPacks, storedPacks } from '../../storage/records/packed-elements.ts';
 import { parentRecordKey, type RecordKey } from '../../storage/records/record-key.ts';
 import {
   isDeadRow,
@@ -142,10 +143,22 @@ export class ReaperService {
     });
   }
 
-  /** Returns the base snapshots of an element's key, or undefined if that key is unreadable. */
-  async #snapshotsOver(recordKey: RecordKey): Promise<VersionVector | undefined> {
-    if (!recordKey.isElement) return emptyVersionVector;
-    return this.#read(parentRecordKey(recordKey), activeSnapshotsInRow);
+  /**
+   * Returns the dots of the snapshots and packs that the record's version vector may have to
+   * supersede, or undefined if its key is unreadable.
+   */
+  #snapshotsOver(recordKey: RecordKey): Promise<VersionVector | undefined> {
+    const { isElement } = recordKey;
+    return this.#read(isElement ? parentRecordKey(recordKey) : recordKey, (row) => {
+      const packs = dotsOfPacks(storedPacks(readRecord(row)));
+      return isElement ? joinVectors(activeSnapshotsInRow(row), packs) : packs;
+    });
+  }
+
+  /** True if purging the record would uncover a packed value (rule: packed elements). */
+  async #hidesPackedValue({ action, recordKey }: PurgeEntry): Promise<boolean> {
+    if (action !== 'reap' || !recordKey.isElement) return false;
+    return this.#deps.replica.maintenance.pinIfPacked(recordKey);
   }
 
   /** Returns an encoded `ShareReport`. */
@@ -188,7 +201,7 @@ export class ReaperService {
     await this.#slice();
     const purgeOne = async (entry: PurgeEntry): Promise<void> => {
       const { recordKey, action, seen } = entry;
-      if (action === 'prune') return;
+      if (action === 'prune' || (await this.#hidesPackedValue(entry))) return;
       const isUnchanged = (row: Buffer): boolean =>
         hash64Equals(this.hashRow(recordKey, row), entry) && this.#isEligible(action, row);
       if (action === 'trim')
@@ -293,7 +306,7 @@ export class ReaperService {
       if (hash64Equals(this.hashRow(recordKey, row), entry)) return this.#isEligible(action, row);
       return action === 'leave' && supersedes(readRecord(row), past);
     });
-    if (holds !== true) return false;
+    if (holds !== true || (await this.#hidesPackedValue(entry))) return false;
     if (action === 'trim') return !this.#mayHaveElements(recordKey);
     return action !== 'reap' || this.#deps.isEmpty(recordKey);
   }

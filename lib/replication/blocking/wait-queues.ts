@@ -94,11 +94,11 @@ export class WaitQueues {
     for (const queue of this.#queuesOf(key)) this.#remove(queue, id);
   }
 
-  /** Signals that an element was added to the key. */
-  signalElement(key: string): void {
+  /** Signals that elements were added to the key. */
+  signalElement(key: string, count = 1): void {
     for (const queue of this.#queuesOf(key)) {
       if (queue.name === undefined) this.#endAll(queue, allClients);
-      else this.#assignSoon(queue, 1);
+      else this.#assignSoon(queue, count);
     }
   }
 

@@ -89,17 +89,21 @@ export class NodeTransactions implements TransactionManager {
   }
 }
 
-type BackendDeps = Pick<ReplicationComponents, 'locator' | 'replica' | 'settings' | 'system'>;
+type BackendDeps = Pick<
+  ReplicationComponents,
+  'locator' | 'replica' | 'ring' | 'settings' | 'system'
+>;
 
 export function createSingleNodeBackend(
   deps: BackendDeps,
   outside: Coordinator,
 ): TransactionBackend {
-  const { locator, replica, settings, system } = deps;
+  const { locator, replica, ring, settings, system } = deps;
   return {
     outside,
     locator,
     limits: () => settings().limits,
+    mayPack: () => ring.allSupport('version-0.4'),
     counterContext: () => singleNodeCounters,
     issueFlushTimestamp: () => replica.dotSource.clock.tick(system.clock.wallMs()),
   };
@@ -115,6 +119,7 @@ export function createRingBackend(
     outside,
     locator,
     limits: () => settings().limits,
+    mayPack: () => ring.allSupport('version-0.4'),
     counterContext: watchCounterContexts(ring, leadership, system.clock),
     // The timestamp must be above every member's, and above any write that was read.
     issueFlushTimestamp: (txn, dbs, read) => {

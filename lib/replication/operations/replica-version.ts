@@ -1,8 +1,12 @@
 /** Describes one replica's version of a key or element, for DYN.EXPLAIN. */
+
+import { mapKey } from '../../base/bytes.ts';
 import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
 import type { Record } from '../../model/causal/record.ts';
 import { encodeCausalState } from '../../model/causal/record-codec.ts';
+import { elementKinds, parseElementKey } from '../../storage/engine/element-keys.ts';
 import { activeSnapshots } from '../../storage/records/base-snapshots.ts';
+import { activePacks, packedRecord } from '../../storage/records/packed-elements.ts';
 import { parentRecordKey, type RecordKey } from '../../storage/records/record-key.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { KeyExplanation } from './coordinator.ts';
@@ -34,8 +38,8 @@ function describeRecord(record: Record, hash: Hash): ReplicaVersion {
 }
 
 /**
- * An element without its own record may be stored in a chunk. It then has the version of the
- * collection's snapshots.
+ * An element without its own record may be stored in a pack or a chunk. In a chunk, it has the
+ * version of the collection's snapshots.
  */
 function readChunkedVersion(
   replica: Replica,
@@ -43,8 +47,10 @@ function readChunkedVersion(
   recordKey: RecordKey,
 ): MaybePromise<ReplicaVersion> {
   return andThen(replica.readRecord(parentRecordKey(recordKey)), (meta) => {
+    const { kind, name } = parseElementKey(recordKey.storageKey);
+    const packed = packedRecord(activePacks(meta), elementKinds[kind], mapKey(name));
     const snapshots = activeSnapshots(meta);
-    if (snapshots.length === 0) return noReplicaVersion;
+    if (packed.vv.length > 0 || snapshots.length === 0) return describeRecord(packed, hash);
     return andThen(replica.staging.hasElement(recordKey), (exists) =>
       exists
         ? { ...describeRecord({ vv: snapshots, siblings: [] }, hash), siblings: 1 }

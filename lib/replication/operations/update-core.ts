@@ -6,7 +6,7 @@
  */
 
 import { assert } from '../../base/assert.ts';
-import { copyUnlessLarge, emptyBytes } from '../../base/bytes.ts';
+import { copyUnlessLarge, emptyBytes, pooledCopy } from '../../base/bytes.ts';
 import { RedisError, wrongType } from '../../base/errors.ts';
 import { mergeCounterSiblings } from '../../model/causal/counter-merge.ts';
 import {
@@ -50,7 +50,7 @@ import { isLiveShare } from '../../model/counters/counter.ts';
 import type { Fold } from '../../model/counters/folding.ts';
 import { type ApplyLimits, applyUpdate } from '../../model/strings/apply-update.ts';
 import type { Update, UpdateEffect, VisibleValue } from '../../model/strings/update.ts';
-import { activeSnapshots, encodeCollectionMeta } from '../../storage/records/base-snapshots.ts';
+import { encodeSuccessorMeta } from '../../storage/records/base-snapshots.ts';
 import { type CurrentRecord, LazyRecord } from '../../storage/records/current-record.ts';
 import type { MutationResult } from '../../storage/replica/replica.ts';
 import type { PutRequest, UpdateResult } from './coordinator.ts';
@@ -94,10 +94,7 @@ export function executeUpdate(
   if (record !== undefined) checkSiblings(current, record, limits.siblingLimit);
   const result: UpdateResult = {
     applied: effect.kind !== 'none',
-    before:
-      existing !== undefined && needsOldValue(update)
-        ? { bytes: copyUnlessLarge(existing.bytes), expireAtMs: existing.expireAtMs }
-        : undefined,
+    before: existing !== undefined && needsOldValue(update) ? copyValue(existing) : undefined,
     after: update.kind === 'set-bit' ? undefined : valueAfter(effect, existing),
     vv: contextAfterWrite(current, record, context),
   };
@@ -302,13 +299,13 @@ function valueFor(
   return asIncrement(next, winningSibling(current.record.siblings), type, current.nowMs, counters);
 }
 
-/** A collection recreated on both sides of a network partition keeps the snapshots of both. */
+/** A collection recreated on both sides of a network partition keeps the elements of both. */
 function withAllSnapshots(visibleSibling: Sibling, record: Record): Sibling {
   if (record.siblings.length === 1 || visibleSibling.kind !== siblingKind.collection)
     return visibleSibling;
   return {
     ...visibleSibling,
-    bytes: encodeCollectionMeta(visibleSibling.bytes[0] as number, activeSnapshots(record)),
+    bytes: encodeSuccessorMeta(visibleSibling.bytes[0] as number, record),
   };
 }
 
@@ -390,6 +387,12 @@ function needsOldValue(update: Update): boolean {
   }
 }
 
+/** Of a collection's metadata, only the type is of interest. */
+function copyValue({ bytes, expireAtMs, kind }: Sibling): VisibleValue {
+  const copy = kind === siblingKind.collection ? pooledCopy(bytes, 0, 1) : copyUnlessLarge(bytes);
+  return { bytes: copy, expireAtMs };
+}
+
 function valueAfter(effect: UpdateEffect, seen: Sibling | undefined): VisibleValue | undefined {
   switch (effect.kind) {
     case 'value':
@@ -397,7 +400,7 @@ function valueAfter(effect: UpdateEffect, seen: Sibling | undefined): VisibleVal
     case 'expiry':
       return { bytes: emptyBytes, expireAtMs: effect.expireAtMs };
     case 'none':
-      return seen && { bytes: copyUnlessLarge(seen.bytes), expireAtMs: seen.expireAtMs };
+      return seen && copyValue(seen);
     default:
       return undefined;
   }

@@ -25,6 +25,7 @@ import { isSameSet } from '../../model/ring/preference-list.ts';
 import type { CommitWaiter } from '../../storage/engine/write-batch.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { HintKind } from '../../storage/records/record-state.ts';
+import { isPackedRow } from '../../storage/records/stored-record.ts';
 import { isStaleLayoutError } from '../messaging/message-header.ts';
 import type { BatchedRequest, BatchTarget } from '../messaging/request-batcher.ts';
 import type { TimeoutEntry, TimeoutListener, TimeoutQueue } from '../messaging/timeout-queue.ts';
@@ -562,7 +563,10 @@ export function isLoneRecord({
   leaseId,
   records,
 }: Pick<ReplicatedWrite, 'leaseId' | 'records'>): boolean {
-  return records.length === 1 && records[0]?.recordKey.isElement === false && leaseId === 0;
+  const record = records[0];
+  if (record === undefined || records.length > 1 || leaseId !== 0) return false;
+  // Elements are read only from owners, whether they are packed or not.
+  return !record.recordKey.isElement && !('row' in record && isPackedRow(record.row));
 }
 
 function ownersOfPart({ owners }: PartitionWrite): readonly number[] {

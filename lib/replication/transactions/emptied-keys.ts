@@ -20,6 +20,7 @@ import {
   type VersionVector,
 } from '../../model/causal/version-vector.ts';
 import { snapshotActor } from '../../storage/records/base-snapshots.ts';
+import { coversPacks, dotsOfPacks } from '../../storage/records/packed-elements.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { StagedRecord } from '../../storage/replica/staged-record.ts';
 
@@ -107,11 +108,12 @@ export function createOwnElementsTombstone(
   return createKeyTombstone(meta, complete);
 }
 
-/** Returns the writes that have no gaps here: this node's, and snapshots, which are never sloppy. */
+/** Returns the writes that have no gaps here: this node's, packs, and snapshots, which are never sloppy. */
 function completeWrites(meta: StagedRecord, owners: KeyOwnersView): VersionVector {
   const own = owners.ownActor();
-  const { seen, snapshots } = meta.collection;
-  const owned = seen.filter(({ actor }) => actor === own || actor === snapshotActor(own));
+  const { packs, seen, snapshots } = meta.collection;
+  const written = seen.filter(({ actor }) => actor === own || actor === snapshotActor(own));
+  const owned = coversPacks(written, packs) ? written : joinVectors(written, dotsOfPacks(packs));
   const hasSnapshots = snapshots.length > 0 && owners.quorumsOverlap(meta.recordKey);
   return hasSnapshots ? joinVectors(owned, snapshots) : owned;
 }

@@ -23,6 +23,7 @@ import {
 import { timestampFromMs } from '../../model/causal/hybrid-clock.ts';
 import { withKeyTime } from '../../model/causal/key-times.ts';
 import {
+  emptyRecord,
   plainSibling,
   putCoveringAll,
   type Record,
@@ -59,6 +60,7 @@ import {
   withFieldHeader,
   withoutFieldHeader,
 } from '../../storage/records/element-values.ts';
+import { coversPacks, packedRecord, withPacked } from '../../storage/records/packed-elements.ts';
 import { readMark } from '../../storage/records/provisional-mark.ts';
 import { encodeMetaAfterExpiry } from '../../storage/records/provisional-metadata.ts';
 import {
@@ -84,6 +86,7 @@ import {
   maxIndividualRemovals,
   maySupersedeAllElements,
 } from './emptied-keys.ts';
+import type { PackDraft } from './pack-draft.ts';
 import { dropEmptyWinningCollection } from './reconcile.ts';
 import { overrideSnapshotElement } from './snapshot-overrides.ts';
 
@@ -105,6 +108,9 @@ export interface TransactionChanges {
   needElement(recordKey: RecordKey): StagedRecord;
   change(staged: StagedRecord, record: Record, undo?: () => void): void;
   deleteKey(db: number, key: Buffer): void;
+  /** Starts to pack the elements of a new generation, if that is possible. */
+  beginDraft(meta: StagedRecord, kind: number): void;
+  draftOf(meta: StagedRecord): PackDraft | undefined;
   heartbeat(): void;
   counterContext(recordKey: RecordKey): CounterContext;
   /** Returns undefined on a single node. */
@@ -269,7 +275,7 @@ export class KeyElements {
     const shown = this.#meta.visibleSibling;
     if (shown === undefined || !readMark(shown)?.expiredAtMs) return false;
     if (this.#known?.of(elementKinds[this.kind]).has(name) === false) return false;
-    const { siblings } = this.#changes.openElement(this.#recordKeyOf(name)).record;
+    const { siblings } = this.#open(name).record;
     const isKept = this.#known !== undefined || siblings.length > 0;
     return isKept && siblings.every(({ dot }) => dot.timestamp < shown.order);
   }
@@ -284,17 +290,14 @@ export class KeyElements {
 
   #read(name: string): string | undefined {
     if (this.#isExpired()) return undefined;
-    return visibleElementValue(
-      this.#meta.vv,
-      this.#changes.openElement(this.#recordKeyOf(name)).record,
-    );
+    return visibleElementValue(this.#meta.vv, this.#open(name).record);
   }
 
   /** Returns the concurrent values of an element, starting with the value that `get` returns. */
   siblings(name: string): readonly string[] {
     const shown = this.get(name);
     if (shown === undefined) return [];
-    const { record } = this.#changes.openElement(this.#recordKeyOf(name));
+    const { record } = this.#open(name);
     const own = concurrentElementValues(this.#meta.vv, record);
     // If the visible value is not in the element's own record, it comes from a chunk.
     return own[0] === shown ? own : [shown, ...own];
@@ -312,7 +315,7 @@ export class KeyElements {
 
   #write(name: string, value: string, basis: WriteBasis): string | undefined {
     assert(this.#isLive(), 'an element can only be written by name if its key is live');
-    const staged = this.#changes.openElement(this.#recordKeyOf(name));
+    const staged = this.#open(name);
     const before = visibleElementValue(this.#meta.vv, staged.record);
     const sibling = this.#newSibling(staged, staged.issue(staged.vv), name, value, basis);
     this.#changes.change(staged, putCoveringAll(staged, sibling));
@@ -361,7 +364,7 @@ export class KeyElements {
   /** Returns undefined if there are no concurrent writes to merge with. */
   #originalOf(name: string): Sibling | undefined {
     if (!this.#changes.counterContext(this.#meta.recordKey).isEnabled()) return undefined;
-    return this.#previous(this.#changes.openElement(this.#recordKeyOf(name)), name);
+    return this.#previous(this.#open(name), name);
   }
 
   #previous({ record }: StagedRecord, name: string): Sibling | undefined {
@@ -373,7 +376,7 @@ export class KeyElements {
   /** Rewrites a counter in less space, without changing its value. */
   foldCounter(name: string, fold: Fold): void {
     if (!this.has(name)) return;
-    const staged = this.#changes.openElement(this.#recordKeyOf(name));
+    const staged = this.#open(name);
     const parts = staged.record.siblings.filter(({ kind }) => kind !== siblingKind.chunkOverride);
     const previous = this.#previous(staged, name);
     const folded = previous && asFolded(previous, parts.length, fold);
@@ -390,9 +393,16 @@ export class KeyElements {
   }
 
   #put(name: string, value: string, isNew: boolean, basis?: WriteBasis): string | undefined {
-    if (!this.#isLive() || this.#isLiveButEmpty()) this.#startGeneration();
+    const isPlain = basis === undefined && (this.kind !== 'hash' || fieldExpiryOf(value) === 0);
+    if (!this.#isLive() || this.#isLiveButEmpty()) {
+      this.#startGeneration();
+      if (isPlain && this.kind !== 'stream')
+        this.#changes.beginDraft(this.#meta, elementKinds[this.kind]);
+    }
+    const draft = isPlain ? this.#changes.draftOf(this.#meta) : undefined;
+    if (draft?.hasRoomFor(name, value)) return draft.set(name, value);
     const collection = this.#collection();
-    const staged = this.#changes.openElement(this.#recordKeyOf(name, isNew));
+    const staged = this.#open(name, isNew);
     const dot = collection.snapshots.length === 0 ? staged.issue(staged.vv) : undefined;
     const record =
       dot === undefined
@@ -413,7 +423,7 @@ export class KeyElements {
   delete(name: string): string | undefined {
     const elements = this.#elements();
     if (elements?.has(name) !== true) return undefined;
-    const staged = this.#changes.openElement(this.#recordKeyOf(name));
+    const staged = this.#open(name);
     const collection = this.#collection();
     // The owners that are down may have rewritten the element in a bulk removal or changed its expiry.
     const mayBeKept = this.#mayMissWrites();
@@ -424,6 +434,14 @@ export class KeyElements {
     const needsTombstone = isContended || staged.mayHaveCounter;
     const previous = needsTombstone ? this.#previous(staged, name) : undefined;
     const removed = mayBeKept || this.#isCountable(previous) ? previous : undefined;
+    const keepsTombstones = isContended || removed !== undefined;
+    if (elements.size === 1 && !keepsTombstones && this.#isCoveredOnceEmptied(staged)) {
+      const value = elements.get(name);
+      this.clear();
+      return value;
+    }
+    staged.isPacked ||=
+      packedRecord(collection.packs, elementKinds[this.kind], name) !== emptyRecord;
     const tombstone = removed && ((issued: Dot): Sibling => counterTombstone(issued, removed));
     const record =
       dot === undefined
@@ -432,10 +450,20 @@ export class KeyElements {
     const before = elements.take(name) as Element;
     const { deadUpTo } = collection.watermark;
     this.#change(staged, record, dot, () => elements.restore(name, before.value, before.serial));
-    if (elements.size === 0) this.#endEmptied(isContended || removed !== undefined);
+    if (elements.size === 0) this.#endEmptied(keepsTombstones);
     else if (!isContended && collection.watermark.deadUpTo > deadUpTo)
       this.#coverGone(collection.watermark);
     return before.value;
+  }
+
+  /**
+   * True if the last element needs no tombstone besides that of its key. A single node deletes the
+   * element's row instead, if it has one, which saves a cleanup.
+   */
+  #isCoveredOnceEmptied({ isChanged, row }: StagedRecord): boolean {
+    const owners = this.#changes.ringOwners();
+    if (owners === undefined) return row === undefined && !isChanged;
+    return !this.#changes.isSloppy && maySupersedeAllElements(this.#meta, owners, 1);
   }
 
   /** True if the owners that are down could accept writes, and tombstones can record a value. */
@@ -475,7 +503,7 @@ export class KeyElements {
           fieldExpiryOf(value) !== 0 || parseAmount(type, fromMapKeyPooled(value)) !== undefined,
       )
       .map(({ name }) => {
-        const staged = this.#changes.openElement(this.#recordKeyOf(name));
+        const staged = this.#open(name);
         return { staged, removed: this.#previous(staged, name) };
       });
     const result = deleteKey();
@@ -812,8 +840,24 @@ export class KeyElements {
     return !this.#isLive() && holdsCollection(this.#meta.record);
   }
 
-  #recordKeyOf(name: string, isNew = false): RecordKey {
-    return elementRecordKey(this.#meta.recordKey, this.kind, name, isNew);
+  /** Opens an element's record, merged with its values in the key's packs. */
+  #open(name: string, isNew = false): StagedRecord {
+    const meta = this.#meta;
+    const draft = this.#changes.draftOf(meta);
+    draft?.seal();
+    const staged = this.#changes.openElement(
+      elementRecordKey(meta.recordKey, this.kind, name, isNew),
+    );
+    // The pack of a draft may have been rolled back since the record was last opened.
+    if (staged.isPacked && !staged.isChanged) staged.applyPacked(undefined);
+    const { packs } = meta;
+    if (isNew || packs.length === 0 || coversPacks(staged.vv, packs)) return staged;
+    const merged = withPacked(staged.record, packs, elementKinds[this.kind], name);
+    if (merged === staged.record) return staged;
+    staged.isPacked = true;
+    if (staged.isChanged) this.#changes.change(staged, merged);
+    else staged.applyPacked(merged);
+    return staged;
   }
 
   /**

@@ -35,7 +35,8 @@ import {
   elementKindOf,
   elementKinds,
 } from '../../storage/engine/element-keys.ts';
-import { encodeCollectionMeta } from '../../storage/records/base-snapshots.ts';
+import { encodeCollectionMeta, encodeSuccessorMeta } from '../../storage/records/base-snapshots.ts';
+import { activePacks, includesPack } from '../../storage/records/packed-elements.ts';
 import { latestStringOrder } from '../../storage/records/provisional-mark.ts';
 import type { StagedRecord } from '../../storage/replica/staged-record.ts';
 
@@ -74,16 +75,23 @@ export function planReconciliation(staged: StagedRecord): Reconciliation {
  * For concurrently created collections of different types, drops the winner if it is empty. Returns
  * undefined otherwise.
  */
-export function dropEmptyWinningCollection({
-  collection,
-  visibleCollectionKind,
-  record,
-}: StagedRecord): Record | undefined {
+export function dropEmptyWinningCollection(staged: StagedRecord): Record | undefined {
+  const { collection, visibleCollectionKind, record } = staged;
   if (visibleCollectionKind === 0 || collection.sizeOf(visibleCollectionKind) > 0) return undefined;
   const isEmptied = ({ kind, bytes }: Sibling): boolean =>
     kind === siblingKind.collection && bytes[0] === visibleCollectionKind;
   const others = { vv: record.vv, siblings: record.siblings.filter((one) => !isEmptied(one)) };
-  return holdsCollection(others) ? others : undefined;
+  const kept = activePacks(others);
+  const orphan = activePacks(record).find(
+    (pack) => collection.sizeOf(pack.kind) > 0 && !includesPack(kept, pack),
+  );
+  if (orphan === undefined) return holdsCollection(others) ? others : undefined;
+  // A change of the expiry has merged the metadata of both types (rule: packed elements).
+  const generation = plainSibling(
+    staged.issue(record.vv),
+    encodeSuccessorMeta(orphan.kind, record),
+  );
+  return putSibling(others, emptyVersionVector, { ...generation, kind: siblingKind.collection });
 }
 
 /**

@@ -60,6 +60,7 @@ import {
 } from './emptied-keys.ts';
 import { KeyElements, type PoppedElements, type TransactionChanges } from './key-elements.ts';
 import { keyTimeFor, stampKeyTime, withEndTime } from './key-time-writes.ts';
+import { type AmendRecord, PackDraft } from './pack-draft.ts';
 import { PatchedValues, toStringPatch } from './patched-values.ts';
 import { planReconciliation, survivingCollection } from './reconcile.ts';
 import { type RecordAccess, RemoteRecords } from './record-operations.ts';
@@ -141,6 +142,7 @@ export class TransactionView implements Coordinator, TransactionChanges {
   #changes: Change[] = [];
   #taking: PoppedElements | undefined;
   #patched: PatchedValues | undefined;
+  #drafts: Map<StagedRecord, PackDraft> | undefined;
   /** The latest copy of each key's value, shared by repeated reads. */
   #copies: Map<StagedRecord, Buffer> | undefined;
 
@@ -181,6 +183,7 @@ export class TransactionView implements Coordinator, TransactionChanges {
 
   /** Called when the body has run. The remote rows may still be those of a different run. */
   endRun(): void {
+    if (this.#drafts !== undefined) for (const draft of this.#drafts.values()) draft.seal();
     if (this.#remoteLogs?.endRun() === false) this.#hasOutdatedLogs = true;
   }
 
@@ -679,6 +682,33 @@ export class TransactionView implements Coordinator, TransactionChanges {
     return undefined;
   }
 
+  beginDraft(meta: StagedRecord, kind: number): void {
+    if (this.isSloppy || !meta.canPack || this.#backend.mayPack?.() !== true) return;
+    if (this.counterContext(meta.recordKey).isFallback || !PackDraft.isPossible(meta)) return;
+    const drafts = this.#drafts ?? new Map<StagedRecord, PackDraft>();
+    const previous = drafts.get(meta);
+    this.#drafts = drafts.set(meta, new PackDraft(meta, kind, this.#amend));
+    this.#amend(meta, meta.record, () =>
+      previous ? drafts.set(meta, previous) : drafts.delete(meta),
+    );
+  }
+
+  draftOf(meta: StagedRecord): PackDraft | undefined {
+    const draft = this.#drafts?.get(meta);
+    // Further elements then go through `change`, which refuses them.
+    if (this.#hasOpenedDamaged) draft?.seal();
+    return draft;
+  }
+
+  readonly #amend: AmendRecord = (staged, record, undo) => {
+    const before = staged.record;
+    this.heartbeat();
+    this.#changes.push({ staged, before, record, undo, popped: undefined });
+    if (record === before) return;
+    staged.change(record);
+    this.written.add(record, before);
+  };
+
   /** Deletes a key and all its known elements. */
   deleteKey(db: number, key: Buffer): void {
     this.#updateAny(this.#open(db, key), { kind: 'delete' }, undefined);
@@ -739,6 +769,7 @@ export class TransactionView implements Coordinator, TransactionChanges {
     }
     staged.change(record);
     this.written.add(record, before);
+    this.written.check();
     // The caller has already changed the elements, which only the recorded change can undo.
     if (this.#hasOpenedDamaged) throw new RedisError(damagedCollection, 'corrupt');
   }

@@ -16,16 +16,12 @@ const minSharedBytes = 256;
 export class WrittenBytes {
   bytes = 0;
 
-  /**
-   * Counts a written record, then calls `check`. `before` is the transaction's previous write to
-   * the key.
-   */
+  /** Counts a written record. `before` is the transaction's previous write to the key. */
   add(record: Record, before: Record | undefined): void {
     for (const { bytes } of record.siblings) {
       const mayShare = before !== undefined && bytes.length >= minSharedBytes;
       if (!(mayShare && sharesMemory(bytes, before))) this.bytes += bytes.length;
     }
-    this.check();
   }
 
   /** Counts the rows that another node has staged for the transaction. */

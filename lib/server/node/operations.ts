@@ -46,7 +46,7 @@ import type {
   TransactionManager,
 } from '../../replication/transactions/transaction.ts';
 import { elementKindOf, elementKinds, parseElementKey } from '../../storage/engine/element-keys.ts';
-import { storedCollectionKind } from '../../storage/records/meta-row.ts';
+import { countNewPackedElements, storedCollectionKind } from '../../storage/records/meta-row.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import { parentRecordKey } from '../../storage/records/record-key.ts';
 import { readRecordStatus } from '../../storage/records/stored-record.ts';
@@ -253,6 +253,11 @@ function createWaitQueues({ replica, system }: ReplicationComponents): WaitQueue
     const { id } = parentRecordKey(element);
     if (exists) waitQueues.signalElement(id);
     else waitQueues.signalAll(id);
+  };
+  watched.onPacks = (meta, previous, row) => {
+    if (waitQueues.isEmpty || !waitQueues.has(meta.id)) return;
+    const count = countNewPackedElements(previous, row);
+    if (count > 0) waitQueues.signalElement(meta.id, count);
   };
   watched.onSnapshot = (meta) => waitQueues.signalAll(meta.id);
   // Wake the blocked consumers of a deleted stream. Other blocking commands keep waiting when

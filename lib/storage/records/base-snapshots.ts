@@ -6,9 +6,11 @@
  * A snapshot is identified by the dot that all its chunks share. It uses a different actor from
  * element writes, so a version vector of elements never covers chunks that are not referenced yet.
  *
- *   value of a metadata record = kind u8 | dot of each snapshot | mark (provisional-mark.ts)
+ *   value of a metadata record = kind u8 | packs (packs.ts) | dot of each snapshot
+ *                                | mark (provisional-mark.ts)
  */
 
+import { allocPooled } from '../../base/bytes.ts';
 import { type Record, siblingKind } from '../../model/causal/record.ts';
 import { dotBytes, readDot, writeDots } from '../../model/causal/record-codec.ts';
 import {
@@ -21,13 +23,24 @@ import {
   type VersionVector,
 } from '../../model/causal/version-vector.ts';
 import { snapshotDotOf } from '../engine/element-keys.ts';
+import { activePacks } from './packed-elements.ts';
+import { noPacks, type Pack, packsBytes, packsEnd, writePacks } from './packs.ts';
 import { isProvisional, markBytes } from './provisional-mark.ts';
 
-export function encodeCollectionMeta(kind: number, snapshots: readonly Dot[]): Buffer {
-  const value = Buffer.allocUnsafeSlow(1 + snapshots.length * dotBytes);
+export function encodeCollectionMeta(
+  kind: number,
+  snapshots: readonly Dot[],
+  packs: readonly Pack[] = noPacks,
+): Buffer {
+  const value = allocPooled(1 + packsBytes(packs) + snapshots.length * dotBytes);
   value[0] = kind;
-  writeDots(value, snapshots, 1);
+  writeDots(value, snapshots, writePacks(value, packs));
   return value;
+}
+
+/** Encodes metadata that takes over the snapshots and packs of all siblings of `record`. */
+export function encodeSuccessorMeta(kind: number, record: Record): Buffer {
+  return encodeCollectionMeta(kind, activeSnapshots(record), activePacks(record));
 }
 
 /**
@@ -40,7 +53,7 @@ export function activeSnapshots({ vv, siblings }: Record): VersionVector {
     const { kind, bytes } = sibling;
     if (kind !== siblingKind.collection) continue;
     const end = bytes.length - (isProvisional(sibling) ? markBytes : 0);
-    for (let at = 1; at < end; at += dotBytes) snapshots.push(readDot(bytes, at));
+    for (let at = packsEnd(bytes); at < end; at += dotBytes) snapshots.push(readDot(bytes, at));
   }
   if (snapshots.length === 0) return emptyVersionVector;
   return makeVersionVector(snapshots.filter((snapshot) => !coversDot(vv, snapshot)));

@@ -44,6 +44,7 @@ export interface CurrentRecord {
 /** Supplies the actor and the timestamp of new dots. */
 export interface DotSource {
   readonly actors: Pick<ActorAllocator, 'choose'>;
+  readonly elementActors: Pick<ActorAllocator, 'choose'>;
   readonly clock: HybridClock;
   readonly wallClock: ExpiryClock;
 }
@@ -54,7 +55,7 @@ export interface DotSource {
  */
 export class LazyRecord {
   protected readonly row: Buffer | undefined;
-  protected readonly flushTimestamp: Timestamp;
+  readonly flushTimestamp: Timestamp;
   #vv: VersionVector | undefined;
   #record: Record | undefined;
 
@@ -132,6 +133,7 @@ function recordOf(row: Buffer, flushTimestamp: Timestamp): Record {
 }
 
 const winnerView = newWinnerView();
+const emptyRecordState = { vv: emptyVersionVector, record: emptyRecord };
 
 /** The encoded causal state of the empty record: an actor count of zero. */
 const emptyState: Buffer = Buffer.of(0);
@@ -173,6 +175,16 @@ export class CurrentRow extends LazyRecord implements CurrentRecord {
 
   issue(context: VersionVector): Dot {
     return this.issueFor(this, context);
+  }
+
+  /** Allocates a dot for an element of this key, whose version vector is `vv`. */
+  issueElementDot(vv: VersionVector): Dot {
+    const { clock, elementActors, wallClock } = this.#dotSource;
+    const timestamp = clock.tick(toWallMs(wallClock, this.nowMs));
+    return {
+      actor: elementActors.choose(noActors, emptyRecordState, vv, timestamp).actor,
+      timestamp,
+    };
   }
 
   /** Like `issue`, for a record that has been modified since it was read from this row. */

@@ -6,13 +6,18 @@
  */
 import { isLiveState } from './counters.ts';
 import { computeRecordStatus, type RecordStatus } from './record-state.ts';
-import { readRecord, readRecordStatus } from './stored-record.ts';
+import { isPackedRow, readRecord, readRecordStatus } from './stored-record.ts';
 
 const shadowed: RecordStatus = { state: 'shadowed', dueAtMs: 0 };
+/** The status of a tombstone that must outlast a pack. It has no entry in the cleanup index. */
+export const pinnedTombstone: RecordStatus = { state: 'deleted', dueAtMs: 0 };
+const releasedTombstone: RecordStatus = { state: 'deleted', dueAtMs: 1 };
 
 /** Returns the status that an element's row must get to match its key's row, unless it has it. */
 export function statusUnderKey(meta: Buffer, element: Buffer): RecordStatus | undefined {
-  const { state } = readRecordStatus(element);
+  const { state, dueAtMs } = readRecordStatus(element);
+  if (state === 'deleted')
+    return dueAtMs === 0 && !isPackedRow(meta) ? releasedTombstone : undefined;
   if (readRecordStatus(meta).state === 'expired') return isLiveState(state) ? shadowed : undefined;
   if (state !== 'shadowed') return undefined;
   // An element's record never expires by itself, so any time gives the same status.

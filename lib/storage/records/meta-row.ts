@@ -8,9 +8,11 @@ import {
   emptyVersionVector,
   type VersionVector,
 } from '../../model/causal/version-vector.ts';
-import { isExpired } from '../../model/causal/visibility.ts';
+import { isExpired, withoutFlushed } from '../../model/causal/visibility.ts';
 import { activeSnapshots } from './base-snapshots.ts';
-import { readRecord, recordStart, versionVectorIn } from './stored-record.ts';
+import { activePacks, includesPack, storedPacks } from './packed-elements.ts';
+import { noPacks, type Pack, PackCursor } from './packs.ts';
+import { isPackedRow, readRecord, recordStart, versionVectorIn } from './stored-record.ts';
 
 /**
  * Returns the collection kind code of the winning sibling, even if it has expired, or 0 if it is
@@ -52,6 +54,23 @@ export function activeSnapshotsInRow(row: Buffer): VersionVector {
   const { siblings, valueStart, valueEnd } = winnerView;
   if (siblings === 1 && valueEnd - valueStart === 1) return emptyVersionVector;
   return activeSnapshots(readRecord(row));
+}
+
+/** Like `activePacks`, but takes a stored row and decodes it only if it has packs. */
+export function activePacksInRow(row: Buffer, flushTimestamp: Timestamp = 0): readonly Pack[] {
+  if (!isPackedRow(row)) return noPacks;
+  return activePacks(withoutFlushed(readRecord(row), flushTimestamp), flushTimestamp);
+}
+
+/** Counts the elements in the packs that `row` adds to `previous`. */
+export function countNewPackedElements(previous: Buffer | undefined, row: Buffer): number {
+  const known = previous === undefined ? noPacks : storedPacks(readRecord(previous));
+  let count = 0;
+  for (const pack of activePacksInRow(row)) {
+    if (includesPack(known, pack)) continue;
+    for (const cursor = new PackCursor(pack); cursor.next(); ) count += 1;
+  }
+  return count;
 }
 
 /** True if the key has more than one concurrent value. */

@@ -2,7 +2,7 @@
  * Marks a collection's metadata as written without a read quorum. Its type and expiry may then
  * contradict those on the other owners (provisional-metadata.ts).
  *
- *   value of a metadata record = kind u8 | dot of each snapshot | mark, if provisional
+ *   value of a metadata record = kind u8 | packs | dot of each snapshot | mark, if provisional
  *   mark                       = u8 version 1 | u8 isInherited | expirySince (7) | expiredAtMs u48
  *
  * The mark's size is not a multiple of a dot's, so the value's length shows whether it is present.
@@ -14,6 +14,7 @@ import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import { keyTimeOf } from '../../model/causal/key-times.ts';
 import { type Record, type Sibling, siblingKind } from '../../model/causal/record.ts';
 import { dotBytes } from '../../model/causal/record-codec.ts';
+import { packsEnd } from './packs.ts';
 
 export interface ProvisionalMark {
   /** True if the collection existed before the sloppy writes, which therefore knew its type. */
@@ -31,11 +32,9 @@ const version = 1;
 export const markBytes = 15;
 
 export function isProvisional({ kind, bytes }: Sibling): boolean {
-  return (
-    kind === siblingKind.collection &&
-    bytes.length > markBytes &&
-    (bytes.length - markBytes) % dotBytes === 1
-  );
+  if (kind !== siblingKind.collection) return false;
+  const snapshotBytes = bytes.length - packsEnd(bytes) - markBytes;
+  return snapshotBytes >= 0 && snapshotBytes % dotBytes === 0;
 }
 
 /** True if the record has a marked sibling, or a collection that a later write may have replaced. */

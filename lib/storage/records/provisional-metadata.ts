@@ -29,7 +29,7 @@ import {
   winningSibling,
   withoutCollections,
 } from '../../model/causal/visibility.ts';
-import { activeSnapshots, encodeCollectionMeta } from './base-snapshots.ts';
+import { activeSnapshots, encodeCollectionMeta, encodeSuccessorMeta } from './base-snapshots.ts';
 import type { CurrentRecord } from './current-record.ts';
 import type { ProvisionalMark } from './provisional-mark.ts';
 import {
@@ -63,7 +63,7 @@ export function markProvisional(
   const dot = current.issue(record.vv);
   const mark =
     readMark(shown) ?? (previous === undefined ? newMark : (readMark(previous) ?? inheritedMark));
-  const bytes = withMark(encodeCollectionMeta(typeOf(shown), activeSnapshots(record)), {
+  const bytes = withMark(encodeSuccessorMeta(typeOf(shown), record), {
     ...mark,
     expirySince: mark.expirySince || (expireAtMs === oldExpiry ? 0 : dot.timestamp),
   });
@@ -76,13 +76,14 @@ const newMark: ProvisionalMark = { ...inheritedMark, isInherited: false };
 
 /**
  * Returns the metadata with which a sloppy write recreates an expired collection. The other owners
- * may have extended its life, so it keeps the old snapshots and leaves the elements to the resolution.
+ * may have extended its life, so it keeps the old snapshots and packs, and leaves the elements to the
+ * resolution.
  */
 export function encodeMetaAfterExpiry(type: number, record: Record): Buffer {
   const expired = winningSibling(record.siblings) as Sibling;
   const expirySince = readMark(expired)?.expirySince ?? 0;
   const mark = { isInherited: expirySince === 0, expirySince, expiredAtMs: expired.expireAtMs };
-  return withMark(encodeCollectionMeta(type, activeSnapshots(record)), mark);
+  return withMark(encodeSuccessorMeta(type, record), mark);
 }
 
 export interface Resolution {
@@ -111,12 +112,14 @@ export function resolveProvisional(current: CurrentRecord): Resolution {
     .filter(({ timestamp }) => timestamp > 0);
   const vv = joinVectors(record.vv, expired);
   const dot = current.issue(record.vv);
-  const bytes = encodeCollectionMeta(type, activeSnapshots({ vv, siblings: record.siblings }));
+  const bytes = encodeSuccessorMeta(type, { vv, siblings: record.siblings });
   const known = knownCollection(record);
   const replacedAt = replacedUpTo(record);
   // Writing unchanged metadata again would compete with an expiry that this node has missed.
   const isUnchanged =
-    known?.expireAtMs === expireAtMs && known.order > replacedAt && known.bytes.equals(bytes);
+    known?.expireAtMs === expireAtMs &&
+    known.order > replacedAt &&
+    encodeSuccessorMeta(typeOf(known), { vv, siblings: [known] }).equals(bytes);
   // `stateOf` treats an order that differs from the dot as an explicit EXPIRE or PERSIST.
   const order = Math.max(isExplicit ? outcome.order : dot.timestamp, replacedAt + 1);
   const sibling = { dot, order, kind: siblingKind.collection, expireAtMs, bytes };

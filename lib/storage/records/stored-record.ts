@@ -26,6 +26,7 @@ import {
   counterRecordFormat,
   decodeRecord,
   decodeVersionVector,
+  packedRecordFormat,
   recordBytes,
   writeRecord,
 } from '../../model/causal/record-codec.ts';
@@ -193,6 +194,11 @@ export function encodedRecordInRow(row: Buffer): Buffer {
 
 export function isCounterRow(row: Buffer): boolean {
   return row[recordStart(row)] === counterRecordFormat;
+}
+
+/** True if the row is a collection's metadata with packs, even dead ones (packed-elements.ts). */
+export function isPackedRow(row: Buffer): boolean {
+  return row[recordStart(row)] === packedRecordFormat;
 }
 
 /** The offset at which the record itself begins. */

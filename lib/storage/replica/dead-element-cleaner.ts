@@ -29,11 +29,13 @@ import type { Store } from '../engine/store.ts';
 import { isChunkReferenced } from '../records/base-snapshots.ts';
 import { statusUnderKey } from '../records/expired-elements.ts';
 import {
+  activePacksInRow,
   activeSnapshotsInRow,
   isSameGeneration,
   storedCollectionKind,
   supersedesElement,
 } from '../records/meta-row.ts';
+import { dotsOfPacks } from '../records/packed-elements.ts';
 import {
   childRecordKey,
   copyRecordKey,
@@ -455,6 +457,7 @@ export class DeadElementCleaner {
   /** Deletes the dead rows among the given elements and returns how many are gone. */
   async #remove(meta: RecordKey, recordKeys: readonly RecordKey[]): Promise<number> {
     const nowMs = expiryTimeMs(this.#system.clock);
+    let packDots = emptyVersionVector;
     try {
       const { gone, done } = await this.#replica.maintenance.removeElements(
         meta,
@@ -464,6 +467,8 @@ export class DeadElementCleaner {
             if (find(recordKey) === undefined) this.#unlist(recordKey);
           const row = find(meta);
           const endsAll = this.#isSingleNode() && row !== undefined && isDeadRow(row, nowMs);
+          if (endsAll) packDots = dotsOfPacks(activePacksInRow(row));
+          if (packDots.length > 0) return [];
           const conditions = { endsAll, flushTimestamp: this.#replica.flushed.of(meta.db) };
           return recordKeys.filter((recordKey) =>
             isObsolete(row, recordKey, find(recordKey), conditions),
@@ -472,7 +477,10 @@ export class DeadElementCleaner {
       );
       await done;
       this.removed += gone;
-      return gone;
+      if (packDots.length === 0) return gone;
+      // If the clock stepped back, the packed values would appear in place of the removed rows.
+      await this.#replica.maintenance.cover(meta, packDots, (row) => isDeadRow(row, nowMs));
+      return await this.#remove(meta, recordKeys);
     } catch (error) {
       if (!(error instanceof StoreError && error.code === 'corrupt')) throw error;
       return (await this.#dropCorrupt(meta, recordKeys)) ? this.#remove(meta, recordKeys) : 0;

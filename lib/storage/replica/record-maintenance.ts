@@ -3,17 +3,21 @@
  * copies that this node no longer owns. None of these operations allocates a dot.
  */
 
-import { emptyBytes } from '../../base/bytes.ts';
+import { emptyBytes, mapKey } from '../../base/bytes.ts';
+import { StoreError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { expiryTimeMs } from '../../base/runtime/expiry-time.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import { peekSingleValueExpiry } from '../../model/causal/overwrite.ts';
-import { pruneDots, removeSiblings } from '../../model/causal/record.ts';
+import { emptyRecord, pruneDots, removeSiblings } from '../../model/causal/record.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 import { isExpired, isFullyFlushed } from '../../model/causal/visibility.ts';
-import { statusUnderKey } from '../records/expired-elements.ts';
+import { elementKinds, parseElementKey } from '../engine/element-keys.ts';
+import { pinnedTombstone, statusUnderKey } from '../records/expired-elements.ts';
 import type { FlushTimestamps } from '../records/flush-timestamps.ts';
-import type { RecordKey } from '../records/record-key.ts';
+import { activePacksInRow } from '../records/meta-row.ts';
+import { packedRecord } from '../records/packed-elements.ts';
+import { parentRecordKey, type RecordKey } from '../records/record-key.ts';
 import { computeRecordStatus, type RecordStatus } from '../records/record-state.ts';
 import {
   decodeRecordRow,
@@ -155,6 +159,32 @@ export class RecordMaintenance {
       const next = { ...stored, record };
       return { pending: this.#writer.write(this.#rows, recordKey, row, next), result: undefined };
     });
+  }
+
+  /**
+   * Returns true if a dead element's row must not be purged, because its packed value would return or
+   * its key is unreadable. In the first case, the row leaves the cleanup index until the pack is gone.
+   */
+  async pinIfPacked(element: RecordKey): Promise<boolean> {
+    const meta = parentRecordKey(element);
+    const { kind, name } = parseElementKey(element.storageKey);
+    const isPacked = (row: Buffer | undefined): boolean =>
+      row !== undefined &&
+      packedRecord(activePacksInRow(row), elementKinds[kind], mapKey(name)) !== emptyRecord;
+    try {
+      if (!(await this.#rows.read(meta, isPacked))) return false;
+    } catch (error) {
+      if (error instanceof StoreError && error.code === 'corrupt') return true;
+      throw error;
+    }
+    await this.#rows.change(element, 'overwrite', (row) => {
+      const isDeleted = row !== undefined && readRecordStatus(row).state === 'deleted';
+      const pending = isDeleted
+        ? this.#writer.restate(this.#rows, element, row, pinnedTombstone)
+        : undefined;
+      return { pending, result: undefined };
+    });
+    return true;
   }
 
   /** Deletes the row unconditionally, even if it is corrupt. */

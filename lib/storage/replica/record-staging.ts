@@ -30,6 +30,7 @@ import { CurrentRow } from '../records/current-record.ts';
 import type { FlushTimestamps } from '../records/flush-timestamps.ts';
 import { mergeIncoming } from '../records/incoming.ts';
 import { isSameGeneration, storedCollectionKind } from '../records/meta-row.ts';
+import { activePacks } from '../records/packed-elements.ts';
 import {
   distinctKeys,
   parentRecordKey,
@@ -211,6 +212,7 @@ export class RecordStaging implements ReplicaStore {
     const hasElements = record !== undefined && holdsCollection(record);
     const staged = createPlaceholderRecord(recordKey, nowMs, hasElements ? undefined : record);
     staged.mayLookUp = hasElements;
+    if (hasElements) staged.collection.packs = activePacks(record);
     return staged;
   }
 
@@ -249,16 +251,20 @@ export class RecordStaging implements ReplicaStore {
   }
 
   #encodeAll(changed: readonly StagedRecord[], isOnlyCopy: boolean): readonly StagedRow[] {
-    return mapDefined(changed, ({ accessedCollection, recordKey, row, stored, record }) => {
-      if (changed.length >= heartbeatMinItems) this.#rows.heartbeat();
-      const isGone = isOnlyCopy && recordKey.isElement && record.siblings.length === 0;
-      if (!isGone)
-        return withCollection(this.encode(recordKey, row, stored, record), accessedCollection);
-      // An element that was added and removed again is never written.
-      if (row === undefined && recordKey.appliedTo instanceof Collection)
-        recordKey.appliedTo.hasUnwrittenChanges = false;
-      return row && { recordKey, previous: row, row: emptyBytes, status: undefined };
-    });
+    return mapDefined(
+      changed,
+      ({ accessedCollection, isPacked, recordKey, row, stored, record }) => {
+        if (changed.length >= heartbeatMinItems) this.#rows.heartbeat();
+        const isGone =
+          isOnlyCopy && recordKey.isElement && record.siblings.length === 0 && !isPacked;
+        if (!isGone)
+          return withCollection(this.encode(recordKey, row, stored, record), accessedCollection);
+        // An element that was added and removed again is never written.
+        if (row === undefined && recordKey.appliedTo instanceof Collection)
+          recordKey.appliedTo.hasUnwrittenChanges = false;
+        return row && { recordKey, previous: row, row: emptyBytes, status: undefined };
+      },
+    );
   }
 
   /** Encodes `record` as the row that replaces `previous`, with its new state and cleanup time. */

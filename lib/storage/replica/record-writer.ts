@@ -78,8 +78,9 @@ export class RecordWriter {
     const { actors, clock } = options;
     this.#options = options;
     this.#elements = elements;
-    this.#dotSource = { actors, clock, wallClock: options.system.clock };
-    this.#elementDotSource = { ...this.#dotSource, actors: new ElementActorAllocator(actors) };
+    const elementActors = new ElementActorAllocator(actors);
+    this.#dotSource = { actors, elementActors, clock, wallClock: options.system.clock };
+    this.#elementDotSource = { ...this.#dotSource, actors: elementActors };
   }
 
   /** Returns the dot source to use, which differs for top-level keys and elements. */

@@ -78,7 +78,7 @@ export class Replica {
   readonly actors: ActorAllocator;
   /** Shared with the hint store, which stores its rows the same way. */
   readonly rows: RowStore;
-  readonly dotSource: DotSource;
+  readonly dotSource: Pick<DotSource, 'clock' | 'wallClock'>;
   readonly peerTimestamps: PeerTimestamps;
   readonly pruneCandidates: VectorPruneCandidates;
   readonly prunedActors: PrunedActors;
@@ -101,7 +101,7 @@ export class Replica {
     this.prunedActors = new PrunedActors(system.clock);
     this.#observer = observer;
     this.rows = new RowStore(store, options);
-    this.dotSource = { actors: this.actors, clock, wallClock: system.clock };
+    this.dotSource = { clock, wallClock: system.clock };
     this.peerTimestamps = new PeerTimestamps(system, clock);
     const newest = (): Timestamp => this.peerTimestamps.newest;
     this.#flushes = new FlushManager(store, system, clock, {

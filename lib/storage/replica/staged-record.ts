@@ -23,6 +23,8 @@ import { holdsCollection, visibleSibling, winningSibling } from '../../model/cau
 import { type LocalActors, noActors } from '../records/actor-allocator.ts';
 import type { CurrentRecord } from '../records/current-record.ts';
 import { storedCollectionKind } from '../records/meta-row.ts';
+import { activePacks } from '../records/packed-elements.ts';
+import type { Pack } from '../records/packs.ts';
 import { hasProvisional } from '../records/provisional-mark.ts';
 import type { RecordKey } from '../records/record-key.ts';
 import { isCounterRow, isProvisionalRow, recordStart } from '../records/stored-record.ts';
@@ -35,7 +37,9 @@ export interface StoredKey extends CurrentRecord {
   /** Optional shortcuts that avoid decoding the record. See `CurrentRow`. */
   readonly visibleCollectionKind?: number;
   readonly soleDot?: Dot | undefined;
+  readonly flushTimestamp?: Timestamp;
   retireActors?(): void;
+  issueElementDot?(vv: VersionVector): Dot;
   issueFor(current: Pick<CurrentRecord, 'vv' | 'record'>, context: VersionVector): Dot;
 }
 
@@ -77,6 +81,8 @@ export class StagedRecord implements CurrentRecord {
   mayLookUp = false;
   /** True if the stored row is corrupt and is being treated as absent. */
   isCorrupt = false;
+  /** True if a pack has this element, so that removing it always takes a tombstone. */
+  isPacked = false;
   readonly #collections: FindCollection | undefined;
   readonly #initialCollection: Collection | undefined;
 
@@ -127,6 +133,11 @@ export class StagedRecord implements CurrentRecord {
   /** The collection, if the transaction has already accessed it. */
   get accessedCollection(): Collection | undefined {
     return this.#collection;
+  }
+
+  /** The packs of the key's collection. */
+  get packs(): readonly Pack[] {
+    return this.cachedCollection?.packs ?? activePacks(this.record, this.stored.flushTimestamp);
   }
 
   /** The last uncommitted element write. A reader of the collection must wait for it to commit. */
@@ -217,6 +228,20 @@ export class StagedRecord implements CurrentRecord {
 
   issue(context: VersionVector): Dot {
     return this.stored.issueFor(this, context);
+  }
+
+  get canPack(): boolean {
+    return this.stored.issueElementDot !== undefined;
+  }
+
+  /** Allocates the dot for a packed element of this key. Requires `canPack`. */
+  issueElementDot(): Dot {
+    return this.stored.issueElementDot?.(this.vv) as Dot;
+  }
+
+  /** Supplies an unchanged element's state including its packed values, or undefined to forget it. */
+  applyPacked(merged: Record | undefined): void {
+    this.#merged = merged;
   }
 
   /**

@@ -284,6 +284,8 @@ export class Sweeper {
       indexKind !== 'expires' && !recordKey.isElement && this.#options.isSingleNode();
     const hasElements = mustBeEmpty && this.#replica.rows.mayHoldElements(recordKey);
     if (hasElements && !(await this.#clearElements(recordKey))) return;
+    const mayPurge = indexKind === 'deleted' && recordKey.isElement;
+    if (mayPurge && (await this.#replica.maintenance.pinIfPacked(recordKey))) return;
     await processCleanupEntry(this.#replica, this.#store, indexKey, (stored, isFlushed) =>
       this.#chooseAction(recordKey, stored, isFlushed),
     );

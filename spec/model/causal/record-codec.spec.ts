@@ -111,8 +111,8 @@ describe('record codec', () => {
   });
 
   it('rejects an unknown record format and reports its number', () => {
-    const bytes = Buffer.from(`03${plainHex.slice(2)}`, 'hex');
-    const text = 'record format 3 is not supported by this version';
+    const bytes = Buffer.from(`04${plainHex.slice(2)}`, 'hex');
+    const text = 'record format 4 is not supported by this version';
     expect(() => decode(bytes)).to.throw(CodecError, text);
     expect(() => peekWinner(bytes, 0, newWinnerView())).to.throw(CodecError, text);
   });

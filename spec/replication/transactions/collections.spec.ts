@@ -1,6 +1,7 @@
 /** Tests collections on a real replica with a simulated disk. */
 import { expect } from 'chai';
 import fc from 'fast-check';
+import { maxPackedElements } from '../../../lib/storage/records/packs.ts';
 import { DeadElementCleaner } from '../../../lib/storage/replica/dead-element-cleaner.ts';
 import { removeFlushedRecords } from '../../../lib/storage/replica/flushed-records.ts';
 import { ReplicaHarness, recordKeyOf } from '../../storage/replica/replica-harness.ts';
@@ -82,7 +83,7 @@ describe('collection elements', () => {
     await carts.delete();
     expect(carts.harness.store.batches).to.equal(batches + 1);
     expect(await carts.readAll()).to.deep.equal({});
-    expect(carts.harness.store.records).to.equal(601);
+    expect(carts.harness.store.records).to.equal(601 - maxPackedElements);
     await carts.removeDead();
     expect(carts.harness.store.records).to.equal(1);
   });

@@ -105,7 +105,7 @@ export class LocalTransactionHarness {
       locator,
       replica,
       store,
-      ring: { active: [], onChange: noop } as Partial<RingView>,
+      ring: { active: [], allSupport: () => true, onChange: noop } as Partial<RingView>,
       system: time.system(),
       settings: () => ({ limits }),
     };

@@ -188,7 +188,8 @@ describe('a collection snapshot', () => {
     await carts.harness.crash('process');
     await carts.harness.time.advance(2.5 * hourMs);
     await carts.removeDead();
-    expect(carts.harness.store.records).to.equal(2);
+    expect(carts.harness.store.records).to.equal(1);
+    expect(await carts.readAll()).to.deep.equal({ own: '1' });
   });
 
   it('matches a model after any sequence of writes, deletes, sweeps and crashes', async () => {

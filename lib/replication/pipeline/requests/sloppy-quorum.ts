@@ -13,6 +13,7 @@
 import type { RedisError } from '../../../base/errors.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
+import { isPackedRow } from '../../../storage/records/stored-record.ts';
 import type { StagedRow } from '../../../storage/replica/record-store.ts';
 import { isStrict } from '../../operations/quorum-policy.ts';
 import type { DamageTracker } from '../../quorum/damage-tracker.ts';
@@ -59,7 +60,7 @@ export function allowsSloppyQuorum(
 
 /** True if the rows are whole keys, of which at most one depends on its old value. */
 export function isStringWrite(rows: readonly StagedRow[], request: WriteRequest): boolean {
-  if (rows.some(({ recordKey }) => recordKey.isElement)) return false;
+  if (rows.some(({ recordKey, row }) => recordKey.isElement || isPackedRow(row))) return false;
   return rows.filter(({ recordKey }) => !request.ignoresValue(recordKey)).length <= 1;
 }
 

@@ -206,6 +206,7 @@ export class CollectionLoader {
         runInSlices(loadChunks(collection, snapshot, rows)),
       );
     }
+    if (collection.snapshots.length === 0) collection.unpack();
     const elementRows = { ...elementRange(storageKey), to: chunkRange(storageKey).from };
     let count = 0;
     await this.#readRows(elementRows, pageRows, (rows) => {
@@ -218,10 +219,11 @@ export class CollectionLoader {
         if (!isBeingDeleted) collection.loadRow(key, storageKey.length, value);
       }
     });
+    if (collection.snapshots.length > 0) collection.unpack();
     await runInSlices(collection.finishLoad());
-    // The row may have removed or changed an element of the base snapshot, which must not return.
+    // The row may have removed or changed an element of a snapshot or pack, which must not return.
     if (this.#deps.isOnlyDataHolder())
-      for (const key of this.#corruptKeys) collection.applyRow(key, storageKey.length, undefined);
+      for (const key of this.#corruptKeys) collection.discardElement(key, storageKey.length);
   }
 
   /** Passes the intact rows of a range to `take`, one page at a time. */

@@ -13,7 +13,11 @@ import type { StorageEntry } from '../../engine/storage.ts';
 import type { Store } from '../../engine/store.ts';
 import { isChunkReferenced } from '../../records/base-snapshots.ts';
 import type { FlushTimestamps } from '../../records/flush-timestamps.ts';
-import { activeSnapshotsInRow, storedCollectionKind } from '../../records/meta-row.ts';
+import {
+  activePacksInRow,
+  activeSnapshotsInRow,
+  storedCollectionKind,
+} from '../../records/meta-row.ts';
 import { parentRecordKey, type RecordKey, topLevelKeyId } from '../../records/record-key.ts';
 import { readRecordStatus, versionVectorIn } from '../../records/stored-record.ts';
 import { defaultIndexLimits, type IndexLimits, IndexManager } from '../indexes/index-manager.ts';
@@ -117,8 +121,8 @@ export class CollectionManager {
   }
 
   /**
-   * Like `peek`, but marks the collection as used. If the key definitely has no elements, creates
-   * an empty collection, which may evict others. `row` is the key's latest row.
+   * Like `peek`, but marks the collection as used. If the key definitely has no element rows,
+   * creates the collection from its packs, which may evict others. `row` is the key's latest row.
    */
   find(meta: RecordKey, row: Buffer | undefined): Collection | undefined {
     const entry = this.#validEntry(meta);
@@ -130,6 +134,7 @@ export class CollectionManager {
     const isString = row !== undefined && holdsString(row);
     if (mayHoldElements && !isString) return undefined;
     const collection = this.#createEmpty(meta, row);
+    collection.unpack();
     // A string may hide concurrently written elements. Skip caching in that case so that they can
     // be loaded later.
     if (!mayHoldElements) this.#cache.put(meta, collection);
@@ -164,6 +169,7 @@ export class CollectionManager {
     const metaKeyBytes = meta.storageKey.length;
     const hasChunks = rows.some(({ key }) => isChunkKey(key, metaKeyBytes));
     if (hasChunks || collection.snapshots.length > 0) return;
+    collection.unpack();
     for (const { key, value } of rows) collection.loadRow(key, metaKeyBytes, value);
     this.#attachPages(meta, collection);
     this.#cache.put(meta, collection);
@@ -370,7 +376,9 @@ export class CollectionManager {
   #createEmpty({ db, hash32 }: RecordKey, row: Buffer | undefined): Collection {
     const flushTimestamp = this.#options.flushed().of(db);
     const [vv, snapshots] = [row && versionVectorIn(row), row && activeSnapshotsInRow(row)];
-    return new Collection(flushTimestamp, hash32, vv, snapshots, this.#limits);
+    const collection = new Collection(flushTimestamp, hash32, vv, snapshots, this.#limits);
+    if (row !== undefined) collection.packs = activePacksInRow(row, flushTimestamp);
+    return collection;
   }
 }
 

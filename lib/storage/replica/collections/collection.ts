@@ -1,15 +1,15 @@
 /**
  * This replica's view of one collection, cached while the key is in use. On disk each element is a
- * separate record. A small collection is loaded whole, and a large one has an index (../indexes).
+ * separate record, or part of a pack or a chunk. A small collection is loaded whole, and a large one has an index (../indexes).
  *
  * An element is dead once the key's version vector covers it. Deleting a collection of any size is
  * therefore one write, and elements added concurrently survive the delete (rule: collection merge).
  */
 
-import { readLatin1 } from '../../../base/bytes.ts';
+import { mapKey, readLatin1 } from '../../../base/bytes.ts';
 import { consumePrefetched } from '../../../base/prefetch.ts';
 import type { Timestamp } from '../../../model/causal/hybrid-clock.ts';
-import { siblingKind } from '../../../model/causal/record.ts';
+import { emptyRecord, type Record, siblingKind } from '../../../model/causal/record.ts';
 import {
   decodeVersionVector,
   newWinnerView,
@@ -28,7 +28,15 @@ import { withoutFlushed } from '../../../model/causal/visibility.ts';
 import { Elements } from '../../../model/collections/elements.ts';
 import { defaultPageLimits, type PageLimits } from '../../../model/collections/paged-store.ts';
 import { visibleElementValue, winningElementSibling } from '../../records/element-values.ts';
-import { activeSnapshotsInRow } from '../../records/meta-row.ts';
+import { activePacksInRow, activeSnapshotsInRow } from '../../records/meta-row.ts';
+import {
+  coversPacks,
+  includesPack,
+  packedRecord,
+  uncoveredPacks,
+  withPacked,
+} from '../../records/packed-elements.ts';
+import { noPacks, type Pack, PackCursor } from '../../records/packs.ts';
 import type { RecordKey } from '../../records/record-key.ts';
 import { readRecord, recordStart, versionVectorIn } from '../../records/stored-record.ts';
 import type { IndexState } from '../indexes/index-rows.ts';
@@ -50,6 +58,7 @@ export interface CollectionState {
   readonly cleared: VersionVector;
   readonly kinds: KindElements | undefined;
   readonly snapshots: VersionVector;
+  readonly packs: readonly Pack[];
 }
 
 export class Collection implements IndexOwner {
@@ -75,6 +84,8 @@ export class Collection implements IndexOwner {
   watermark: PurgeWatermark = noWatermark;
   /** True while it has changes whose rows have not been submitted. */
   hasUnwrittenChanges = false;
+  /** The packs in the key's metadata that its version vector does not cover. */
+  packs: readonly Pack[] = noPacks;
   /** The database's flush timestamp at the time the elements were loaded. */
   readonly flushTimestamp: Timestamp;
   readonly #seed: number;
@@ -90,6 +101,8 @@ export class Collection implements IndexOwner {
   #snapshots: VersionVector;
   /** Holds the elements of the base snapshots while the collection is loading. */
   #snapshotLoader: BaseSnapshotLoader | undefined;
+  /** The packed elements whose rows were loaded before `unpack`, by kind and name. */
+  #loadedPacked: Set<string> | undefined;
 
   /** `seed` is the key's hash, which is the same on all nodes. */
   constructor(
@@ -153,6 +166,7 @@ export class Collection implements IndexOwner {
 
   get bytes(): number {
     let bytes = this.#snapshotLoader?.bytes ?? 0;
+    for (const { text } of this.packs) bytes += text.length;
     for (let item = this.#kinds; item !== undefined; item = item.next) bytes += item.elements.bytes;
     return bytes;
   }
@@ -210,6 +224,7 @@ export class Collection implements IndexOwner {
     const elements = new Elements(layoutOf(kind), state.seed, this.#limits, hasRows, state);
     collection.#kinds = { kind, elements, next: undefined };
     collection.seen = state.seen;
+    collection.packs = this.packs;
     return collection;
   }
 
@@ -269,16 +284,52 @@ export class Collection implements IndexOwner {
   loadRow(storageKey: Buffer, metaKeyBytes: number, row: Buffer): void {
     const name = nameIn(storageKey, metaKeyBytes);
     const kind = storageKey[metaKeyBytes] as number;
-    if (this.#snapshotLoader !== undefined) {
-      const record = withoutFlushed(readRecord(row), this.flushTimestamp);
-      const visible = winningElementSibling(this.#cleared, record.siblings);
-      if (this.#snapshotLoader.applyRow(name, kind, record, visible, this.#cleared)) {
-        this.markSeen(record.vv);
-        return;
+    if (this.#snapshots.length === 0) {
+      const value = this.#valueOf(kind, name, row);
+      if (value !== undefined || this.packs.length > 0) this.#setValue(kind, name, value);
+      return;
+    }
+    if (packedRecord(this.packs, kind, name) !== emptyRecord) {
+      this.#loadedPacked ??= new Set();
+      this.#loadedPacked.add(String.fromCharCode(kind) + name);
+    }
+    this.#loadRecord(kind, name, this.#recordOf(kind, name, row));
+  }
+
+  #loadRecord(kind: number, name: string, record: Record): void {
+    this.markSeen(record.vv);
+    const visible = winningElementSibling(this.#cleared, record.siblings);
+    if (this.#snapshotLoader?.applyRow(name, kind, record, visible, this.#cleared) !== true)
+      this.#setValue(kind, name, visible && mapKey(visible.bytes));
+  }
+
+  /**
+   * Loads the packed elements. Call this once: before the rows, which preserves the order of the
+   * elements, or after them if there are snapshots.
+   */
+  unpack(): void {
+    const isSimple = this.packs.length === 1 && this.#snapshots.length === 0;
+    for (const pack of this.packs) {
+      const { dot, kind } = pack;
+      this.markSeen([dot]);
+      for (const cursor = new PackCursor(pack); cursor.next(); ) {
+        const { name } = cursor;
+        if (isSimple) this.of(kind).put(name, cursor.value);
+        else if (this.#loadedPacked?.has(String.fromCharCode(kind) + name) !== true)
+          this.#loadRecord(kind, name, packedRecord(this.packs, kind, name));
       }
     }
-    const value = this.#valueIn(row);
-    if (value !== undefined) this.of(kind).put(name, value);
+    this.#loadedPacked = undefined;
+  }
+
+  /** Removes an element whose row is unreadable, along with its values in snapshots and packs. */
+  discardElement(storageKey: Buffer, metaKeyBytes: number): void {
+    this.#setValue(storageKey[metaKeyBytes] as number, nameIn(storageKey, metaKeyBytes), undefined);
+  }
+
+  #setValue(kind: number, name: string, value: string | undefined): void {
+    if (value === undefined) this.#find(kind)?.remove(name);
+    else this.of(kind).put(name, value);
   }
 
   #coversSnapshots(vv: VersionVector): boolean {
@@ -291,7 +342,7 @@ export class Collection implements IndexOwner {
   }
 
   /**
-   * Applies an element's latest row, or removes the element if `row` is undefined. `metaKeyBytes`
+   * Applies an element's latest row, which is undefined if it has none. `metaKeyBytes`
    * is the length of the collection's prefix in `storageKey`.
    */
   applyRow(storageKey: Buffer, metaKeyBytes: number, row: Buffer | undefined): void {
@@ -307,12 +358,24 @@ export class Collection implements IndexOwner {
     this.watermark = noWatermark;
     const name = nameIn(storageKey, metaKeyBytes);
     const kind = storageKey[metaKeyBytes] as number;
-    const value = row && this.#valueIn(row);
-    if (value === undefined) this.#find(kind)?.remove(name);
-    else this.of(kind).put(name, value);
+    this.#setValue(kind, name, this.#valueOf(kind, name, row));
   }
 
   /** Returns the element's visible value, or undefined if it has none. */
+  #valueOf(kind: number, name: string, row: Buffer | undefined): string | undefined {
+    if (this.packs.length === 0 || (row && coversPacks(versionVectorIn(row), this.packs)))
+      return row && this.#valueIn(row);
+    const record = this.#recordOf(kind, name, row);
+    this.markSeen(record.vv);
+    return visibleElementValue(this.#cleared, record);
+  }
+
+  #recordOf(kind: number, name: string, row: Buffer | undefined): Record {
+    const own = row ? withoutFlushed(readRecord(row), this.flushTimestamp) : emptyRecord;
+    return withPacked(own, this.packs, kind, name);
+  }
+
+  /** Returns the value that the row itself shows. */
   #valueIn(row: Buffer): string | undefined {
     const start = recordStart(row);
     const { siblings, kind, dotActor, dotTimestamp, valueStart, valueEnd } = peekWinner(
@@ -348,8 +411,11 @@ export class Collection implements IndexOwner {
 
   /** Applies a new metadata row. Returns false if the elements must be reloaded. */
   applyMetaRow(row: Buffer): boolean {
-    const canFollow = this.applyVersionVector(versionVectorIn(row));
-    return canFollow && compareVersions(this.#snapshots, activeSnapshotsInRow(row)) === 'equal';
+    if (!this.applyVersionVector(versionVectorIn(row))) return false;
+    const packs = activePacksInRow(row, this.flushTimestamp);
+    if (packs.length !== this.packs.length) return false;
+    if (!packs.every((pack) => includesPack(this.packs, pack))) return false;
+    return compareVersions(this.#snapshots, activeSnapshotsInRow(row)) === 'equal';
   }
 
   /**
@@ -373,6 +439,7 @@ export class Collection implements IndexOwner {
       this.watermark = noWatermark;
     }
     this.#cleared = vv;
+    this.packs = uncoveredPacks(this.packs, vv);
     return true;
   }
 
@@ -392,11 +459,12 @@ export class Collection implements IndexOwner {
   }
 
   get state(): CollectionState {
-    const { seen } = this;
-    return { seen, cleared: this.#cleared, kinds: this.#kinds, snapshots: this.#snapshots };
+    const { packs, seen } = this;
+    return { seen, cleared: this.#cleared, kinds: this.#kinds, snapshots: this.#snapshots, packs };
   }
 
-  restore({ seen, cleared, kinds, snapshots }: CollectionState): void {
+  restore({ seen, cleared, kinds, snapshots, packs }: CollectionState): void {
+    this.packs = packs;
     this.seen = seen;
     this.#cleared = cleared;
     this.#kinds = kinds;

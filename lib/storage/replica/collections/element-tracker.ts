@@ -23,7 +23,12 @@ import {
   supersedesMoreWrites,
 } from '../../records/meta-row.ts';
 import { copyRecordKey, parentRecordKey, type RecordKey } from '../../records/record-key.ts';
-import { isLiveRow, readRecordStatus, versionVectorIn } from '../../records/stored-record.ts';
+import {
+  isLiveRow,
+  isPackedRow,
+  readRecordStatus,
+  versionVectorIn,
+} from '../../records/stored-record.ts';
 import { largeCollectionSize } from './collection-discovery.ts';
 import { CollectionManager, type CollectionManagerOptions } from './collection-manager.ts';
 import { ElementChangeLog } from './element-change-log.ts';
@@ -47,6 +52,8 @@ export class ElementTracker {
   readonly changeLog: ElementChangeLog;
   /** Called synchronously when an element is added, changed or removed, before the commit. */
   onElement: (element: RecordKey, exists: boolean) => void = noop;
+  /** Called before the commit when a key's new row has packs, which `previous` may have had too. */
+  onPacks: (meta: RecordKey, previous: Buffer | undefined, row: Buffer) => void = noop;
   /** Called before the commit when a key gets a new base snapshot. */
   onSnapshot: (meta: RecordKey) => void = noop;
   /**
@@ -162,7 +169,10 @@ export class ElementTracker {
     if (row === undefined || storedCollectionKind(row) === elementKinds.stream) return false;
     // Expired keys are left to the reaper, which removes their elements and then purges them.
     if (readRecordStatus(row).state === 'expired') return false;
-    const collection = this.collections.find(meta, row);
+    // The row may be outdated, so its packs must not be cached.
+    const collection = isPackedRow(row)
+      ? this.collections.peek(meta)
+      : this.collections.find(meta, row);
     return collection && collection.of(storedCollectionKind(row)).size === 0;
   }
 
@@ -276,9 +286,10 @@ export class ElementTracker {
     // popped it may have been woken for a different element, so wake another client for that one.
     else if (row !== undefined && !this.#isRemoteWrite) this.onElement(recordKey, true);
     if (exists && !existed) this.#onElementAdded(recordKey, row as Buffer);
-    const isGone = existed && !exists && !isFromTransaction;
-    if (isGone && this.#isEmptyCollection(parentRecordKey(recordKey)))
-      this.markEmpty(parentRecordKey(recordKey));
+    if (exists || isFromTransaction || (!existed && row === undefined)) return;
+    const meta = parentRecordKey(recordKey);
+    const mayBeGone = existed || (this.collections.peek(meta)?.packs.length ?? 0) > 0;
+    if (mayBeGone && this.#isEmptyCollection(meta)) this.markEmpty(meta);
   }
 
   #observeKey(recordKey: RecordKey, previous: Buffer | undefined, row: Buffer | undefined): void {
@@ -296,6 +307,7 @@ export class ElementTracker {
       directory.discard(recordKey);
     if (!sameGeneration && row !== undefined) this.onKeyReplaced(recordKey, row);
     const hasElements = row !== undefined && storedCollectionKind(row) !== 0;
+    if (hasElements && isPackedRow(row)) this.onPacks(recordKey, previous, row);
     if (hasElements && hasNewSnapshot(previous, row)) this.onSnapshot(recordKey);
     if (hasElements && this.#isRemoteWrite && hasSiblings(row))
       enqueue(this.#conflicted, recordKey);

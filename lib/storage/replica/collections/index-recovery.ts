@@ -9,6 +9,7 @@ import { decodeChunk } from '../../../model/collections/chunks.ts';
 import { chunkRange, isChunkKey } from '../../engine/element-keys.ts';
 import type { Store } from '../../engine/store.ts';
 import { isChunkReferenced } from '../../records/base-snapshots.ts';
+import { type Pack, PackCursor } from '../../records/packs.ts';
 import type { RecordKey } from '../../records/record-key.ts';
 import { readRecord } from '../../records/stored-record.ts';
 import type { IndexEntry, StoredIndex } from '../indexes/index-directory.ts';
@@ -65,6 +66,8 @@ async function replay(
 ): Promise<Collection | undefined> {
   const { indexes, pause, store } = deps;
   if (compareVersions(header.snapshots, empty.snapshots) !== 'equal') return undefined;
+  // Only a full load can merge the two, which takes a conflict between concurrent creations.
+  if (empty.snapshots.length > 0 && empty.packs.length > 0) return undefined;
   const collection = empty.fromIndex(header);
   const { kind } = header;
   indexes.attach({ meta, kind, elements: collection.of(kind), owner: collection }, file);
@@ -72,7 +75,8 @@ async function replay(
   const replayed = new Set<string>();
   /** Indexed elements that have no row. Each was either removed and purged, or is in a chunk. */
   const withoutRow = new Map<string, Buffer>();
-  for (const element of changed) {
+  // The index does not record which packs it has seen, so their elements are always replayed.
+  for (const element of [...changed, ...packedElements(empty.packs)]) {
     const { size } = replayed;
     if (replayed.add(toHashableString(element)).size === size) continue;
     if (replayed.size % elementsPerStep === 0) await pause();
@@ -98,6 +102,13 @@ async function replay(
   return !collection.isStale && collection.applyVersionVector(empty.cleared)
     ? collection
     : undefined;
+}
+
+/** Yields the kind and name of each element, as the journal has them. */
+function* packedElements(packs: readonly Pack[]): Generator<string> {
+  for (const pack of packs)
+    for (const cursor = new PackCursor(pack); cursor.next(); )
+      yield String.fromCharCode(pack.kind) + cursor.name;
 }
 
 /** False if no chunk has any of the names. This takes a fraction of the time of a rebuild. */

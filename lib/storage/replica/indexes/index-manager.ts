@@ -3,7 +3,7 @@
  * checkpointed, and closes those that no collection uses any more.
  */
 
-import { readLatin1 } from '../../../base/bytes.ts';
+import { emptyBytes, readLatin1 } from '../../../base/bytes.ts';
 import { noop } from '../../../base/maybe-promise.ts';
 import type { System } from '../../../base/runtime/interfaces.ts';
 import { Worker } from '../../../base/runtime/worker.ts';
@@ -154,8 +154,9 @@ export class IndexManager {
     if (tracked === undefined || owner.isStale) return true;
     if (this.#isBeingCopied(tracked)) return false;
     if (tracked.index.isPublished || !this.#mayPublish(tracked.index, owner)) return true;
+    // Maintenance ends with an eviction, so scheduling it each time would spin until the checkpoint is done.
+    if (!tracked.isDue) this.#schedule();
     tracked.isDue = true;
-    this.#schedule();
     return false;
   }
 
@@ -183,8 +184,8 @@ export class IndexManager {
     );
     for (const snapshot of this.#snapshots.keys()) {
       const { kind, meta: its } = snapshot.index;
-      if (previous !== undefined && its.id === meta.id && suffix.charCodeAt(0) === kind)
-        snapshot.beforeChange(suffix.slice(1), previous);
+      if (its.id === meta.id && suffix.charCodeAt(0) === kind)
+        snapshot.beforeChange(suffix.slice(1), previous ?? emptyBytes);
     }
     if (entry === undefined) return;
     this.directory.journal(entry, suffix);

@@ -7,10 +7,12 @@ import { ownedCopy } from '../../../base/bytes.ts';
 import { notLoaded, StoreError } from '../../../base/errors.ts';
 import { toHashableString } from '../../../base/hashable.ts';
 import { noop } from '../../../base/maybe-promise.ts';
+import { emptyRecord } from '../../../model/causal/record.ts';
 import type { Element } from '../../../model/collections/pages/ordering.ts';
 import { Page, type TreeFormat } from '../../../model/collections/pages/page.ts';
 import type { PageReader } from '../../../model/collections/pages/pager.ts';
 import { TreeReader } from '../../../model/collections/pages/tree-reader.ts';
+import { packedRecord } from '../../records/packed-elements.ts';
 import {
   type OpenIndex,
   type OpenIndexDeps,
@@ -123,17 +125,20 @@ export class IndexSnapshot implements PageReader {
     const saved = this.#saved.get(toHashableString(name));
     const row =
       typeof saved === 'number' ? this.#deps.files.read(this.#overflow as PageFile, saved) : saved;
-    return visibleValueIn(row ?? this.index.readRow(name), this.#visibility);
+    return visibleValueIn(row ?? this.index.readRow(name), this.#visibility, this.index.kind, name);
   }
 
-  /** Call before the row of one of the collection's elements is replaced or deleted. */
+  /** Call before an element's row is written or deleted. `row` is empty if it has none yet. */
   beforeChange(name: string, row: Buffer): void {
-    if (row.length < this.#minRowBytes || this.#hasPassed(name)) return;
+    const isShort = row.length < this.#minRowBytes;
+    if (isShort && packedRecord(this.#visibility.packs, this.index.kind, name) === emptyRecord)
+      return;
+    if (this.#hasPassed(name)) return;
     const key = toHashableString(name);
     if (this.#saved.has(key)) return;
     this.#saved.set(key, ownedCopy(row));
     this.#savedBytes += row.length;
-    if (this.#savedBytes > maxSavedBytes) this.#moveToDisk(key, row);
+    if (this.#savedBytes > maxSavedBytes && !isShort) this.#moveToDisk(key, row);
   }
 
   #hasPassed(name: string): boolean {

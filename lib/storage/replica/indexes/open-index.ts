@@ -3,6 +3,7 @@ import { CodecError } from '../../../base/byte-reader.ts';
 import { notLoaded, StoreError } from '../../../base/errors.ts';
 import { noop } from '../../../base/maybe-promise.ts';
 import type { Timestamp } from '../../../model/causal/hybrid-clock.ts';
+import { emptyRecord } from '../../../model/causal/record.ts';
 import type { VersionVector } from '../../../model/causal/version-vector.ts';
 import { withoutFlushed } from '../../../model/causal/visibility.ts';
 import type { Elements } from '../../../model/collections/elements.ts';
@@ -14,6 +15,8 @@ import type { StoreChange } from '../../engine/batch-row.ts';
 import { type ElementKind, elementKindOf } from '../../engine/element-keys.ts';
 import type { Store } from '../../engine/store.ts';
 import { visibleElementValue } from '../../records/element-values.ts';
+import { withPacked } from '../../records/packed-elements.ts';
+import { noPacks, type Pack } from '../../records/packs.ts';
 import { copyRecordKey, elementRecordKey, type RecordKey } from '../../records/record-key.ts';
 import { readRecord } from '../../records/stored-record.ts';
 import type { IndexDirectory, Publication } from './index-directory.ts';
@@ -23,6 +26,7 @@ import { type PageFile, type PageFiles, readRowNow } from './page-files.ts';
 export interface Visibility {
   readonly cleared: VersionVector;
   readonly flushTimestamp: Timestamp;
+  readonly packs: readonly Pack[];
 }
 
 /** The collection to which an index belongs (collections/collection.ts). */
@@ -89,6 +93,7 @@ export class OpenIndex implements PageSource {
     this.#visibility = {
       cleared: owner?.cleared ?? [],
       flushTimestamp: owner?.flushTimestamp ?? 0,
+      packs: owner?.packs ?? noPacks,
     };
     deps.files.acquire(file);
     this.paged.pager.attach(this, deps.cache);
@@ -109,7 +114,11 @@ export class OpenIndex implements PageSource {
   get visibility(): Visibility {
     const { owner } = this;
     if (owner?.holds(this.elements) && owner.cleared !== this.#visibility.cleared)
-      this.#visibility = { cleared: owner.cleared, flushTimestamp: owner.flushTimestamp };
+      this.#visibility = {
+        cleared: owner.cleared,
+        flushTimestamp: owner.flushTimestamp,
+        packs: owner.packs,
+      };
     return this.#visibility;
   }
 
@@ -122,7 +131,7 @@ export class OpenIndex implements PageSource {
   }
 
   readValue(name: string): string {
-    return this.#orFail(() => visibleValueIn(this.readRow(name), this.visibility));
+    return this.#orFail(() => visibleValueIn(this.readRow(name), this.visibility, this.kind, name));
   }
 
   /** Returns the element's latest row, or an empty buffer. Throws like `PageFiles.read`. */
@@ -226,10 +235,12 @@ export class OpenIndex implements PageSource {
 /** Throws `corrupt` if the row has no visible value, although the index lists the element. */
 export function visibleValueIn(
   row: Buffer | undefined,
-  { cleared, flushTimestamp }: Visibility,
+  { cleared, flushTimestamp, packs }: Visibility,
+  kind: number,
+  name: string,
 ): string {
-  const record = row?.length ? withoutFlushed(readRecord(row), flushTimestamp) : undefined;
-  const value = record && visibleElementValue(cleared, record);
+  const own = row?.length ? withoutFlushed(readRecord(row), flushTimestamp) : emptyRecord;
+  const value = visibleElementValue(cleared, withPacked(own, packs, kind, name));
   if (value === undefined) throw new StoreError('corrupt', 'an indexed element is missing');
   return value;
 }
