@@ -23,6 +23,7 @@ import { noop, runWithCallbacks } from '../../base/maybe-promise.ts';
 import type { Record } from '../../model/causal/record.ts';
 import { isSameSet } from '../../model/ring/preference-list.ts';
 import type { CommitWaiter } from '../../storage/engine/write-batch.ts';
+import { storedCollectionKind } from '../../storage/records/meta-row.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { HintKind } from '../../storage/records/record-state.ts';
 import { isPackedRow } from '../../storage/records/stored-record.ts';
@@ -121,7 +122,8 @@ export class Replication implements CommitWaiter, TimeoutListener {
     this.#write = write;
     this.#parts = splitByPartition(deps.ring, write.records, write.w);
     this.#layout = deps.ring.version;
-    this.#isRecovering = isLoneRecord(write) || !this.#hasOneOwnerSet();
+    this.#isRecovering =
+      (isLoneRecord(write) && !isSloppyMetadata(write)) || !this.#hasOneOwnerSet();
   }
 
   /** Sends the write to its owners, and returns the size of the largest message. */
@@ -567,6 +569,14 @@ export function isLoneRecord({
   if (record === undefined || records.length > 1 || leaseId !== 0) return false;
   // Elements are read only from owners, whether they are packed or not.
   return !record.recordKey.isElement && !('row' in record && isPackedRow(record.row));
+}
+
+/**
+ * True for a sloppy change of a collection's expiry. This node must keep it for every owner that misses
+ * it, as it does the elements. They would otherwise arrive first, and expire (rule: ordered handoff).
+ */
+function isSloppyMetadata({ isSloppy, records }: ReplicatedWrite): boolean {
+  return isSloppy && records.some((one) => 'row' in one && storedCollectionKind(one.row) !== 0);
 }
 
 function ownersOfPart({ owners }: PartitionWrite): readonly number[] {
