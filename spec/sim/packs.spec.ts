@@ -83,6 +83,20 @@ for (const nodes of [1, 3]) {
       expect(await ring.run(last, 'HGETALL', 'key')).to.deep.equal({ d: '5', e: '6' });
     });
 
+    it('is deleted for good, and aborts a transaction that watched it come and go', async () => {
+      const watcher = ring.connect(last);
+      await ring.time.run(watcher.send('WATCH', 'set'));
+      await ring.run(0, 'SADD', 'set', 'a');
+      expect(await ring.run(0, 'DEL', 'set', 'hash')).to.equal(2);
+      expect(await info(ring, 'tombstones')).to.be.at.most(nodes === 1 ? 0 : 2);
+      void watcher.send('MULTI');
+      void watcher.send('PING');
+      expect(await ring.time.run(watcher.send('EXEC'))).to.equal('*nil');
+      await ring.run(0, 'HSET', 'hash', 'new', 1);
+      await restartAll(ring);
+      expect(await ring.run(last, 'HKEYS', 'hash')).to.deep.equal(['new']);
+    });
+
     it('wakes a blocked client for each of its elements', async () => {
       const pops = range(3).map((at) => ring.connect(at % nodes).send('BLPOP', 'list', 0));
       await ring.time.advance(100);

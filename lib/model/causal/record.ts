@@ -72,6 +72,11 @@ export function startsWithPacks(metadata: Buffer): boolean {
   return metadata.length >= 7 && readU48(metadata, 1) === 0;
 }
 
+/** True if the record has no sibling other than a tombstone. */
+export function isRemoval({ siblings }: Record): boolean {
+  return siblings.every(({ kind }) => kind === siblingKind.tombstone);
+}
+
 /** The replicated state of a key or a collection element. A record without siblings is deleted. */
 export interface Record {
   readonly vv: VersionVector;

@@ -18,7 +18,7 @@ import {
 } from '../../base/maybe-promise.ts';
 import { expiryTimeMs, toWallMs } from '../../base/runtime/expiry-time.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
-import type { Record } from '../../model/causal/record.ts';
+import { isRemoval, type Record } from '../../model/causal/record.ts';
 import { coversDot, type VersionVector } from '../../model/causal/version-vector.ts';
 import { holdsCollection, withoutFlushed } from '../../model/causal/visibility.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
@@ -41,6 +41,7 @@ import { computeRecordStatus } from '../records/record-state.ts';
 import {
   decodeRecordRow,
   encodeRecordRow,
+  isPackedRow,
   readLocalActors,
   readRecord,
   readRecordStatus,
@@ -251,12 +252,16 @@ export class RecordStaging implements ReplicaStore {
   }
 
   #encodeAll(changed: readonly StagedRecord[], isOnlyCopy: boolean): readonly StagedRow[] {
+    const writesElements = isOnlyCopy && changed.some(({ recordKey }) => recordKey.isElement);
     return mapDefined(
       changed,
       ({ accessedCollection, isPacked, recordKey, row, stored, record }) => {
         if (changed.length >= heartbeatMinItems) this.#rows.heartbeat();
         const isGone =
-          isOnlyCopy && recordKey.isElement && record.siblings.length === 0 && !isPacked;
+          isOnlyCopy &&
+          (recordKey.isElement
+            ? record.siblings.length === 0 && !isPacked
+            : !writesElements && isRemoval(record) && this.#isOnlyRow(recordKey, row));
         if (!isGone)
           return withCollection(this.encode(recordKey, row, stored, record), accessedCollection);
         // An element that was added and removed again is never written.
@@ -265,6 +270,11 @@ export class RecordStaging implements ReplicaStore {
         return row && { recordKey, previous: row, row: emptyBytes, status: undefined };
       },
     );
+  }
+
+  /** True if the row is a whole collection, so that a tombstone would have no element row to hide. */
+  #isOnlyRow(meta: RecordKey, row: Buffer | undefined): boolean {
+    return row !== undefined && isPackedRow(row) && !this.#rows.mayHoldElements(meta);
   }
 
   /** Encodes `record` as the row that replaces `previous`, with its new state and cleanup time. */

@@ -41,7 +41,7 @@ export interface RecordStore {
   ): MaybePromise<T>;
   /**
    * Encodes changed records, or throws `full` if the disk has no space for them. With `isOnlyCopy`,
-   * no replica can resurrect a removed element, so it needs no tombstone.
+   * no replica can resurrect a removed element or a packed collection, so it needs no tombstone.
    */
   stage(changed: readonly StagedRecord[], isOnlyCopy: boolean): readonly StagedRow[];
   /** Writes rows atomically, in the tick in which they were staged. */

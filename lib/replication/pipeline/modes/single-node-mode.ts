@@ -6,8 +6,8 @@
 
 import { hasCode, isUnavailable, StoreError } from '../../../base/errors.ts';
 import type { MaybePromise } from '../../../base/maybe-promise.ts';
+import { isRemoval } from '../../../model/causal/record.ts';
 import type { StagedRow } from '../../../storage/replica/record-store.ts';
-import type { StagedRecord } from '../../../storage/replica/staged-record.ts';
 import type { TransactionAttempt } from '../../transactions/transaction-attempt.ts';
 import type { TransactionBackend } from '../../transactions/transaction-backend.ts';
 import type { LocalCommitDeps } from '../commit/local-commit.ts';
@@ -156,7 +156,8 @@ export class SingleNodeMode implements CommitMode<SingleNodeLoad>, ExecuteRules 
     { view }: TransactionAttempt,
   ): readonly StagedRow[] {
     const { changed } = view;
-    return store.stage(changed, changed.some(isRemoval) && this.#deps.holdsOnlyCopy());
+    const removesAny = changed.some(({ record }) => isRemoval(record));
+    return store.stage(changed, removesAny && this.#deps.holdsOnlyCopy());
   }
 
   mayLoad(): boolean {
@@ -168,10 +169,6 @@ export class SingleNodeMode implements CommitMode<SingleNodeLoad>, ExecuteRules 
   keepsPlace(): boolean {
     return false;
   }
-}
-
-function isRemoval({ record }: StagedRecord): boolean {
-  return record.siblings.length === 0;
 }
 
 /** True if a transaction was refused for a corrupt row, its size or a joining node. */
