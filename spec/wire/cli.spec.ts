@@ -118,7 +118,7 @@ describe('the tool with a ring, which these tests change step by step', () => {
   after(() => Promise.all(spares.map((node) => node.kill())));
 
   it('names the key prefix that cross-group transactions keep sharing', async () => {
-    const shared = keys.slice(0, 30).map((key) => `jobs\u001b:${key}`);
+    const shared = keys.map((key) => `jobs\u001b:${key}`);
     const { client } = ring().node(0);
     for (let at = 0; at < 20; at += 1)
       await client
