@@ -44,7 +44,7 @@ describe('an expired hash', () => {
     const ring = await new SimRing(77, { nodes: 3 }).bootstrap();
     const keys = Array.from({ length: 5 * keysPerCommand }, (_, at) => `session${at}`);
     for (const key of keys) {
-      await ring.run(0, 'HSET', key, 'old', 1);
+      for (const field of ['packed', 'old']) await ring.run(0, 'HSET', key, field, 1);
       await ring.run(0, 'PEXPIRE', key, 100);
     }
     const records = async (node: number): Promise<number> =>

@@ -110,9 +110,9 @@ export const collectionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/storage/replica/collections/collection.ts',
-        find: '    const value = row && this.#valueIn(row);\n',
+        find: '    this.#setValue(kind, name, this.#valueOf(kind, name, row));\n',
         replace:
-          '    const isOld = row && versionVectorIn(row).every((dot) => coversDot(this.seen, dot));\n    if (isOld && !this.of(kind).has(name)) return;\n    const value = row && this.#valueIn(row);\n',
+          '    const isOld = row && versionVectorIn(row).every((dot) => coversDot(this.seen, dot));\n    if (isOld && !this.of(kind).has(name)) return;\n    this.#setValue(kind, name, this.#valueOf(kind, name, row));\n',
       },
     ],
   },

@@ -3,13 +3,21 @@
 import { expect } from 'chai';
 import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import { keyFamilies } from '../../lib/storage/engine/keys.ts';
+import { maxPackedBytes } from '../../lib/storage/records/packs.ts';
 import { repairKinds } from '../support/repair-kinds.ts';
 import { corruptRow, lastRowOf, restartNode, runCommands } from './corruption.ts';
 import { SimRing } from './sim-ring.ts';
 
 const key = 'victim';
 const fields = Array.from({ length: 1500 }, (_, at) => `f${at} ${at}`).join(' ');
-const small = `HSET ${key} a 1 b 2`;
+const packed = `HSET ${key} a 1 b 2`;
+/** Each field has a row, which replaces its packed value. */
+const small = [`HSET ${key} a 0 b 0`, packed];
+const tooLongToPack = 'x'.repeat(maxPackedBytes + 1);
+const setOfRows = (members: string) => [
+  `SADD ${key} ${tooLongToPack} ${members}`,
+  `SREM ${key} ${tooLongToPack}`,
+];
 const chunked = [`HSET source ${fields}`, `RENAME source ${key}`];
 
 function rowsIn(rows: ReadonlyMap<string, Buffer>): string[] {
@@ -39,11 +47,12 @@ async function createUncachedKey(nodes: number, setup: readonly string[], seed =
 
 describe('a corrupt row on the coordinator', () => {
   const cases = [
-    { setup: [small], lines: [`HGETALL ${key}`] },
-    { setup: [small], lines: [`HGET ${key} a`, `HINCRBY ${key} b 1`] },
-    { setup: [small], lines: [`HDEL ${key} b`, `HLEN ${key}`] },
-    { setup: [small], lines: [`DEL ${key}`, `HSET ${key} c 3`] },
-    { setup: [small], lines: [`SET ${key} text`, `DEL ${key}`] },
+    { setup: small, lines: [`HGETALL ${key}`] },
+    { setup: small, lines: [`HGET ${key} a`, `HINCRBY ${key} b 1`] },
+    { setup: small, lines: [`HDEL ${key} b`, `HLEN ${key}`] },
+    { setup: small, lines: [`DEL ${key}`, `HSET ${key} c 3`] },
+    { setup: small, lines: [`SET ${key} text`, `DEL ${key}`] },
+    { setup: [packed], lines: [`HINCRBY ${key} b 1`, `HDEL ${key} a`] },
     { setup: [`SET ${key} 41`], lines: [`INCR ${key}`] },
     { setup: [`RPUSH ${key} a b`], lines: [`LPOP ${key}`] },
     { setup: chunked, lines: [`HLEN ${key}`, `HLEN ${key}`] },
@@ -72,7 +81,7 @@ describe('a corrupt row on the coordinator', () => {
   }
 
   it('recovers a hash field whose name was corrupted on disk', async () => {
-    const { ring, owner, rows } = await createUncachedKey(3, [small]);
+    const { ring, owner, rows } = await createUncachedKey(3, small);
     const { disk } = ring.at(owner);
     const name = rows.at(-1) ?? '';
     disk.revert(Buffer.from(`${name.slice(0, -1)}c`, 'latin1'), disk.rows.get(name));
@@ -82,7 +91,7 @@ describe('a corrupt row on the coordinator', () => {
   });
 
   it('repairs a corrupt row even if a valid copy is cached', async () => {
-    const { ring, owner, rows, flip } = await createUncachedKey(3, [small, `SET {${key}} text`]);
+    const { ring, owner, rows, flip } = await createUncachedKey(3, [...small, `SET {${key}} text`]);
     const field = rows.find((name) => name.includes(`\x06${key}`) && name.endsWith('b')) ?? '';
     await ring.run(owner, 'HSET', key, 'b', 3);
     await ring.time.advance(5000);
@@ -149,7 +158,7 @@ describe('a write that one owner missed and another holds in a corrupt row', () 
   });
 
   it('does not repair a corrupt row from the stale owner', async () => {
-    const setup = [small, `HSET ${key} b 5`] as const;
+    const setup = [packed, `HSET ${key} b 5`] as const;
     const increment = [`HINCRBY ${key} b 1`];
     expect(await repliesAfterCorruption(setup, { missed: 1, bad: 0 }, increment)).to.deep.equal([
       6,
@@ -160,7 +169,7 @@ describe('a write that one owner missed and another holds in a corrupt row', () 
 
   it('consults all owners as soon as a damaged block may have hidden the row', async () => {
     for (const missed of [1, 2]) {
-      const setup = [small, `HSET ${key} c 3`] as const;
+      const setup = [packed, `HSET ${key} c 3`] as const;
       const lines = [`HLEN ${key}`];
       const replies = await repliesAfterCorruption(setup, { missed, bad: 0 }, lines, 'block');
       expect(replies).to.deep.equal([3]);
@@ -253,9 +262,9 @@ describe('a coordinator that has found a damaged block', () => {
     const many = Array.from({ length: 5100 }, (_, at) => `f${at} ${at}`).join(' ');
     for (const [setup, size] of [
       [small, 2],
-      [`HSET ${key} ${many}`, 5100],
+      [[`HSET ${key} ${many}`], 5100],
     ] as const) {
-      const { ring, owner, rows } = await createUncachedKey(3, [setup]);
+      const { ring, owner, rows } = await createUncachedKey(3, setup);
       const { disk } = ring.at(owner);
       disk.drop((bytes) => bytes.toString('latin1') === rows[1]);
       disk.reportDamage?.('a simulated block is damaged');
@@ -275,7 +284,7 @@ describe('a node with damaged storage', () => {
   });
 
   it('returns an error and reports degraded storage when a collection block is unreadable', async () => {
-    const { ring, owner, rows } = await createUncachedKey(3, [small]);
+    const { ring, owner, rows } = await createUncachedKey(3, small);
     ring.at(owner).disk.unreadable = (bytes) => bytes.toString('latin1') === rows[1];
     expect(await ring.run(owner, 'HLEN', key)).to.match(/^-UNAVAILABLE/);
     await ring.time.advance(5000);
@@ -298,7 +307,7 @@ describe('a single node with a corrupt row', () => {
   for (const overwrite of [[`DEL ${key}`], [`SET ${key} text`, `DEL ${key}`]]) {
     it(`resurrects no elements of a corrupt collection after ${overwrite.join(', ')}`, async () => {
       for (const row of [0, 1, 2]) {
-        const { ring, rows, flip } = await createUncachedKey(1, [small]);
+        const { ring, rows, flip } = await createUncachedKey(1, small);
         flip(rows[row]);
         await runCommands(ring, 0, overwrite);
         const lines = [`HLEN ${key}`, `HSET ${key} a 5`, `HSET ${key} b 6`, `HVALS ${key}`];
@@ -325,7 +334,7 @@ describe('a single node with a corrupt row', () => {
     `EVAL return(redis.pcall('SPOP',KEYS[1])) 1 ${key}`,
   ]) {
     it(`refuses to move or empty a collection with a corrupt element: ${line}`, async () => {
-      const setup = [`SADD ${key} a b`, 'SADD other c'];
+      const setup = [...setOfRows('a b'), 'SADD other c'];
       const { ring, rows, flip } = await createUncachedKey(1, setup);
       flip(rows[2]);
       const [refusal] = await runCommands(ring, 0, [line]);
@@ -359,8 +368,17 @@ describe('a single node with a corrupt row', () => {
       expect(await ring.run(0, 'HGET', key, 'f7')).to.not.equal('7');
     });
 
+  for (const change of [`HDEL ${key} b`, `HSET ${key} b new`])
+    it(`does not fall back to the packed value for a corrupt element: ${change}`, async () => {
+      const { ring, rows, flip } = await createUncachedKey(1, [packed, change]);
+      flip(rows[1]);
+      expect(await ring.run(0, 'HGET', key, 'b')).to.not.equal('2');
+      expect(await ring.run(0, 'HKEYS', key)).to.deep.equal(['a']);
+      expect(await ring.run(0, 'HGET', key, 'b')).to.not.equal('2');
+    });
+
   it('keeps a collection whose only element is corrupt', async () => {
-    const { ring, rows, flip } = await createUncachedKey(1, [`SADD ${key} a`]);
+    const { ring, rows, flip } = await createUncachedKey(1, setOfRows('a'));
     flip(rows[1]);
     await runCommands(ring, 0, [`SCARD ${key}`, `SCARD ${key}`]);
     await ring.time.advance(5000);
@@ -368,7 +386,7 @@ describe('a single node with a corrupt row', () => {
   });
 
   it('accepts writes again once the readable elements are restored over the key', async () => {
-    const { ring, rows, flip } = await createUncachedKey(1, [`SADD ${key} a b`]);
+    const { ring, rows, flip } = await createUncachedKey(1, setOfRows('a b'));
     flip(rows[2]);
     const payload = Buffer.from(`${await ring.run(0, 'DUMP', key)}`, 'latin1');
     expect(await ring.run(0, 'RESTORE', key, 0, payload, 'REPLACE')).to.equal('+OK');
@@ -380,7 +398,7 @@ describe('a single node with a corrupt row', () => {
   it('restores a corrupt key from a dump with DYN.LOAD REPLACE', async () => {
     for (const row of [0, 1, 2]) {
       const { ring, rows, flip } = await createUncachedKey(1, [
-        small,
+        ...small,
         'SAVE',
         `HINCRBY ${key} a 1`,
       ]);
@@ -392,7 +410,7 @@ describe('a single node with a corrupt row', () => {
 
   it('keeps the last dump taken before the corruption across repeated SAVEs', async () => {
     for (const row of [0, 1]) {
-      const { ring, rows, flip } = await createUncachedKey(1, [small, 'SAVE']);
+      const { ring, rows, flip } = await createUncachedKey(1, [...small, 'SAVE']);
       flip(rows[row]);
       expect(await runCommands(ring, 0, ['SAVE', 'SAVE'])).to.deep.equal(['+OK', '+OK']);
       await runCommands(ring, 0, [
@@ -438,16 +456,17 @@ describe('a corrupt row whose only valid replica is down', () => {
 });
 
 describe('a row that is corrupt at two of three owners', () => {
-  for (const [write, read, reply] of [
-    [`SET ${key} 1`, `GET ${key}`, '1'],
-    [`SET ${key} 1`, `INCR ${key}`, 2],
+  for (const [writes, read, reply] of [
+    [[`SET ${key} 1`], `GET ${key}`, '1'],
+    [[`SET ${key} 1`], `INCR ${key}`, 2],
     [small, `HGET ${key} b`, '2'],
     [small, `HLEN ${key}`, 2],
+    [[packed], `HGET ${key} a`, '1'],
   ] as const) {
     it(`is repaired from whichever owner holds the valid replica: ${read}`, async () => {
       for (const healthy of [0, 1, 2]) {
         const ring = await new SimRing(healthy, { nodes: 3 }).bootstrap();
-        await runCommands(ring, 0, [write]);
+        await runCommands(ring, 0, writes);
         await ring.time.advance(300);
         for (const node of ring.present.filter((one) => one !== healthy)) {
           await ring.time.run(ring.stop(node));

@@ -1,5 +1,6 @@
 /** A partitioned owner holds only part of a collection, and its client removes all of that part. */
 import { expect } from 'chai';
+import { maxPackedBytes } from '../../lib/storage/records/packs.ts';
 import type { CommandArg } from './sim-connection.ts';
 import { SimRing } from './sim-ring.ts';
 
@@ -37,6 +38,12 @@ describe('removing the last element that an owner knows of', () => {
     return heal;
   }
 
+  /** A pack would arrive with the key's metadata. A first member that is too long for one prevents it. */
+  function addAsRows(...names: readonly string[]): readonly CommandArg[] {
+    const script = "redis.call('SADD', KEYS[1], unpack(ARGV)) redis.call('SREM', KEYS[1], ARGV[1])";
+    return ['EVAL', script, 1, key, 'x'.repeat(maxPackedBytes + 1), ...names];
+  }
+
   async function popAll(...count: readonly number[]): Promise<readonly unknown[]> {
     const popped: unknown[] = [];
     for (let round = 0; round < 20; round += 1) {
@@ -61,7 +68,7 @@ describe('removing the last element that an owner knows of', () => {
 
   for (const count of [[], [2], [100]]) {
     it(`keeps older elements that the owner missed: ${['SPOP', ...count].join(' ')}`, async () => {
-      const heal = await isolateStaleOwner(['SADD', key, 'a', 'b'], ['SADD', key, 'x', 'y', 'z']);
+      const heal = await isolateStaleOwner(addAsRows('a', 'b'), ['SADD', key, 'x', 'y', 'z']);
       expect(await popAll(...count)).to.have.members(['x', 'y', 'z']);
       heal();
       await expectRemaining(['a', 'b']);
@@ -71,7 +78,7 @@ describe('removing the last element that an owner knows of', () => {
   it('keeps missed elements when another owner did the removal and an SADD follows', async () => {
     const script = "for _, c in ipairs({'SADD', 'SREM'}) do redis.call(c, KEYS[1], 'x') end";
     const both = `${script} redis.call('EXPIRE', KEYS[1], 5000)`;
-    const heal = await isolateStaleOwner(['SADD', key, 'a', 'b'], ['EVAL', both, 1, key]);
+    const heal = await isolateStaleOwner(addAsRows('a', 'b'), ['EVAL', both, 1, key]);
     expect(await ring.run(0, 'SADD', key, 'y')).to.equal(1);
     expect(await ring.run(0, 'SMEMBERS', key)).to.deep.equal(['y']);
     heal();

@@ -20,7 +20,11 @@ import { emptyCounter } from '../../model/counters/counter.ts';
 import type { ShareReport } from '../../model/counters/folding.ts';
 import { deletedRecordsCounter, expiredRecordsCounter } from '../../storage/records/counters.ts';
 import { supersedes } from '../../storage/records/incoming.ts';
-import { activeSnapshotsInRow, storedCollectionKind } from '../../storage/records/meta-row.ts';
+import {
+  activePacksInRow,
+  activeSnapshotsInRow,
+  storedCollectionKind,
+} from '../../storage/records/meta-row.ts';
 import { dotsOfPacks, storedPacks } from '../../storage/records/packed-elements.ts';
 import { parentRecordKey, type RecordKey } from '../../storage/records/record-key.ts';
 import {
@@ -104,14 +108,15 @@ export class ReaperService {
         hasNoHistory,
       };
       const collectionVv = storedCollectionKind(row) === 0 ? undefined : versionVectorIn(row);
-      return { candidate, collectionVv, snapshots: activeSnapshotsInRow(row) };
+      const bulkWrites = joinVectors(activeSnapshotsInRow(row), dotsOfPacks(activePacksInRow(row)));
+      return { candidate, collectionVv, bulkWrites };
     });
     if (dead === undefined) return undefined;
-    const { candidate, collectionVv, snapshots } = dead;
+    const { candidate, collectionVv, bulkWrites } = dead;
     const seen =
       collectionVv === undefined
         ? emptyVersionVector
-        : joinVectors(snapshots, await this.#deps.elementVersions(recordKey));
+        : joinVectors(bulkWrites, await this.#deps.elementVersions(recordKey));
     if (collectionVv !== undefined && joinVectors(collectionVv, seen) !== collectionVv) {
       return { ...candidate, action: 'end', seen, hasNoHistory: false };
     }

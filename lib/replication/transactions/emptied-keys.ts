@@ -108,10 +108,14 @@ export function createOwnElementsTombstone(
   return createKeyTombstone(meta, complete);
 }
 
-/** Returns the writes that have no gaps here: this node's, packs, and snapshots, which are never sloppy. */
+/**
+ * Returns the writes that have no gaps here: this node's, packs, and snapshots, which are never sloppy.
+ * The pack of a concurrent creation with another type is left out, because it must survive.
+ */
 function completeWrites(meta: StagedRecord, owners: KeyOwnersView): VersionVector {
   const own = owners.ownActor();
-  const { packs, seen, snapshots } = meta.collection;
+  const { seen, snapshots } = meta.collection;
+  const packs = meta.collection.packs.filter(({ kind }) => kind === meta.visibleCollectionKind);
   const written = seen.filter(({ actor }) => actor === own || actor === snapshotActor(own));
   const owned = coversPacks(written, packs) ? written : joinVectors(written, dotsOfPacks(packs));
   const hasSnapshots = snapshots.length > 0 && owners.quorumsOverlap(meta.recordKey);
