@@ -354,6 +354,7 @@ export class ReplicationTestNode {
     this.handoff = new HintedHandoff(this.deps, () => false);
     this.operations = new Operations(this.deps, {
       topology,
+      fetchSlot: () => undefined,
       ownSlots: undefined,
       requireService: noop,
     });

@@ -165,6 +165,7 @@ class ModelNode {
       settle: (member, id) => void send(member, { settled: [id], request: { op: 'settle' } }),
     });
     this.#holdings = new SlotHoldings({
+      fetchSlot: () => undefined,
       clock: system.clock,
       proposer: this.#proposer,
       votersOf: model.votersOf,

@@ -28,6 +28,30 @@ export const costMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'failed-fetch-trusted',
+    why: 'a coordinator is complete although it could not fetch the slot',
+    spec: 'spec/sim/fetched-slots.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/ordered/slot-holdings.ts',
+        find: 'if (hasAll) this',
+        replace: 'this',
+      },
+    ],
+  },
+  {
+    name: 'fetch-skips-records',
+    why: 'a fetch copies none of the records that only the voter has',
+    spec: 'spec/sim/fetched-slots.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/antientropy/exchange.ts',
+        find: 'return theirs?.isCorrupt === false;',
+        replace: 'return ours !== undefined;',
+      },
+    ],
+  },
+  {
     name: 'packed-tombstone-purged',
     why: 'the tombstone of a packed element is purged, so its value returns',
     spec: 'spec/sim/packs.spec.ts',

@@ -58,6 +58,8 @@ export class AntiEntropyExchange {
   /** Hashes of the dead records that only one side had, by record id. */
   #deferred = new Map<string, string>();
   #result: Exclude<ExchangeResult, 'failed'> = 'clean';
+  /** True during `fetchSlot`. */
+  #isFetching = false;
   #isStopped = false;
 
   /** One instance runs all exchanges with `peer`, one at a time. */
@@ -71,12 +73,11 @@ export class AntiEntropyExchange {
   }
 
   async run(): Promise<ExchangeResult> {
-    const { ring, counts, system } = this.#deps;
+    const { ring, counts } = this.#deps;
     const { version } = ring;
     const previouslyDeferred = this.#deferred;
     this.#deferred = new Map();
-    this.#result = 'clean';
-    try {
+    return this.#attempt(false, async () => {
       const shared = ring.sharedWith(this.#peer);
       for (let at = 0; at < shared.length; at += partitionsPerRequest) {
         const slots = await this.#differingSlots(
@@ -92,10 +93,27 @@ export class AntiEntropyExchange {
         }
       }
       counts.exchanges += 1;
+    });
+  }
+
+  /** Returns true if this node now has every record that the peer had in the slot before the call. */
+  async fetchSlot(slot: number): Promise<boolean> {
+    const { version } = this.#deps.ring;
+    const result = await this.#attempt(true, async () =>
+      this.#reconcile(version, await this.#differingLeaves(version, [slot]), new Map()),
+    );
+    return result === 'clean';
+  }
+
+  async #attempt(isFetching: boolean, exchange: () => Promise<void>): Promise<ExchangeResult> {
+    this.#isFetching = isFetching;
+    this.#result = 'clean';
+    try {
+      await exchange();
       return this.#result;
     } catch (error) {
       if (!isTransientError(error)) throw error;
-      system.log.debug('anti-entropy exchange aborted', {
+      this.#deps.system.log.debug('anti-entropy exchange aborted', {
         peer: this.#peer,
         reason: error.message,
       });
@@ -248,6 +266,10 @@ export class AntiEntropyExchange {
     previouslyDeferred: ReadonlyMap<string, string>,
   ): boolean {
     if (ours !== undefined && theirs !== undefined && hash64Equals(ours, theirs)) return false;
+    if (this.#isFetching) {
+      if (theirs?.isCorrupt === true) this.#result = 'unfinished';
+      return theirs?.isCorrupt === false;
+    }
     // A node repairs its own corrupt records.
     if (theirs?.isCorrupt === true) return false;
     if (ours?.isFresh === true || theirs?.isFresh === true) {

@@ -79,6 +79,7 @@ export class LeafReader {
 
   /** Reads records from the start of `range`, up to the row limit. */
   async readSegment(range: KeyRange): Promise<LeafSegment> {
+    await this.#store.readable();
     const entries: LeafEntry[] = [];
     const corrupt: RecordKey[] = [];
     const nowMs = this.#clock.wallMs();
@@ -98,6 +99,7 @@ export class LeafReader {
 
   /** Hashes the first segment of `range` without retaining its rows. */
   async sum(range: KeyRange): Promise<Pick<LeafSegment, 'end'> & { readonly hash: Hash64 }> {
+    await this.#store.readable();
     const sum = { low: 0, high: 0 };
     const end = await this.#forEachRow(this.#store.cursor(range), segmentRows, (_, hash) => {
       if (hash !== undefined) xorHashInto(sum, hash);

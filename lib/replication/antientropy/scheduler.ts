@@ -3,8 +3,11 @@
  * it comes back up. All are compared when replicas may have diverged: reads have moved to a new
  * layout, a record is lost or corrupt, or a courtesy hint (a hint that did not count toward W) was
  * dropped. Unfinished exchanges are retried shortly afterwards.
+ *
+ * It also fetches single slots for their coordinator (rule: fetched slots).
  */
 
+import { Deferred } from '../../base/maybe-promise.ts';
 import { Worker } from '../../base/runtime/worker.ts';
 import type { PeerId } from '../../cluster/transport/transport.ts';
 import type { AntiEntropyDeps } from './anti-entropy-deps.ts';
@@ -46,6 +49,8 @@ const delaysMs: { readonly [End in ExchangeResult]: number } = {
   failed: 1000,
 };
 const jitterMs = 1000;
+/** Fetching a slot is followed by a pause that is this many times as long. */
+const fetchPauseFactor = 4;
 
 export class AntiEntropyScheduler {
   readonly #worker: Worker;
@@ -55,6 +60,9 @@ export class AntiEntropyScheduler {
   readonly #partners = new Map<PeerId, Partner>();
   #divergenceEvents = 0;
   #version = 0;
+  /** Performs the requested fetch, or undefined if there is none. */
+  #fetch: (() => Promise<void>) | undefined;
+  #fetchesFromMs = 0;
 
   constructor(deps: AntiEntropyDeps, options: AntiEntropySchedulerOptions) {
     this.#deps = deps;
@@ -76,6 +84,33 @@ export class AntiEntropyScheduler {
     return this.#worker.stop();
   }
 
+  /**
+   * Copies the records that these peers have in a slot, and resolves with true if none is missing.
+   * Returns undefined if this cannot start now.
+   */
+  fetchSlot(slot: number, peers: readonly PeerId[]): PromiseLike<boolean> | undefined {
+    const { clock } = this.#deps.system;
+    const startedAtMs = clock.monotonicMs();
+    if (this.#worker.isRunning || this.#worker.isStopped || !this.#mayExchange()) return undefined;
+    if (startedAtMs < this.#fetchesFromMs) return undefined;
+    const fetched = new Deferred<boolean>();
+    this.#fetch = async () => {
+      fetched.resolve(await this.#fetchFrom(slot, peers));
+      const nowMs = clock.monotonicMs();
+      this.#fetchesFromMs = nowMs + fetchPauseFactor * (nowMs - startedAtMs);
+    };
+    this.#worker.wake();
+    return fetched;
+  }
+
+  async #fetchFrom(slot: number, peers: readonly PeerId[]): Promise<boolean> {
+    for (const peer of peers) {
+      this.#service.outboundPeer = peer;
+      if (!(await this.#partners.get(peer)?.exchange.fetchSlot(slot))) return false;
+    }
+    return true;
+  }
+
   onPeerUp(peer: PeerId): void {
     const partner = this.#partners.get(peer);
     if (partner !== undefined) partner.dueAtMs = Number.NEGATIVE_INFINITY;
@@ -93,17 +128,26 @@ export class AntiEntropyScheduler {
 
   #exchangeWithNext(): Promise<void> | undefined {
     this.#checkForChanges();
-    if (!this.#deps.trees.complete || this.#options.mayHaveStaleDisk()) return undefined;
-    if (this.#service.partner !== undefined) return undefined;
+    const fetch = this.#fetch;
+    this.#fetch = undefined;
+    return (fetch?.() ?? this.#exchangeIfDue())?.finally(() => {
+      this.#service.outboundPeer = undefined;
+    });
+  }
+
+  #mayExchange(): boolean {
+    const isReady = this.#deps.trees.complete && !this.#options.mayHaveStaleDisk();
+    return isReady && this.#service.partner === undefined;
+  }
+
+  #exchangeIfDue(): Promise<void> | undefined {
+    if (!this.#mayExchange()) return undefined;
     const nowMs = this.#deps.system.clock.monotonicMs();
     const due = [...this.#partners].filter(
       ([peer, { dueAtMs }]) => dueAtMs <= nowMs && this.#deps.ring.isUp(peer),
     );
     const next = due.sort(([, a], [, b]) => a.dueAtMs - b.dueAtMs)[0];
-    if (next === undefined) return undefined;
-    return this.#runExchange(...next).finally(() => {
-      this.#service.outboundPeer = undefined;
-    });
+    return next && this.#runExchange(...next);
   }
 
   async #runExchange(peer: PeerId, partner: Partner): Promise<void> {

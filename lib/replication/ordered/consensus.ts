@@ -44,7 +44,7 @@ import {
 } from './ordered-messages.ts';
 import { Proposer } from './proposer.ts';
 import type { CallResult } from './round.ts';
-import { SlotHoldings } from './slot-holdings.ts';
+import { type SlotFetcher, SlotHoldings } from './slot-holdings.ts';
 import { Voters } from './voters.ts';
 
 /**
@@ -96,7 +96,7 @@ export class Consensus {
   /** Undefined unless the node is running. */
   #topology: Topology | undefined;
 
-  constructor(deps: ConsensusDeps, apply: AcceptorDeps['apply']) {
+  constructor(deps: ConsensusDeps, apply: AcceptorDeps['apply'], fetchSlot: SlotFetcher) {
     const {
       acceptorStore,
       damage,
@@ -144,6 +144,7 @@ export class Consensus {
       clock: system.clock,
       proposer: this.proposer,
       votersOf: this.voters.of,
+      fetchSlot,
       generation: () =>
         ring.changes +
         deps.leadership.changes +

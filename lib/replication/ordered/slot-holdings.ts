@@ -11,7 +11,17 @@ import type { Election, Proposer } from './proposer.ts';
 /** A node that lacks some of a slot's writes holds another election after this long. */
 const incompleteMs = 1000;
 
+/**
+ * Copies the records that these members have in a slot, and resolves with true if none is missing.
+ * Returns undefined if it cannot start now.
+ */
+export type SlotFetcher = (
+  slot: number,
+  members: readonly number[],
+) => PromiseLike<boolean> | undefined;
+
 export interface SlotHoldingsDeps {
+  readonly fetchSlot: SlotFetcher;
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly proposer: Pick<Proposer, 'highestBallot'>;
   votersOf(slot: number): OwnerSets;
@@ -27,6 +37,8 @@ export class SlotHoldings {
   /** When the ballot must be won again. Infinite if this node is complete. */
   readonly #heldUntilMs = new Float64Array(slotCount);
   readonly #hasChosen = new Uint8Array(slotCount);
+  /** The slot that is being fetched, while its success would make this node complete. */
+  #fetching: { readonly slot: number } | undefined;
 
   constructor(deps: SlotHoldingsDeps) {
     this.#deps = deps;
@@ -43,7 +55,8 @@ export class SlotHoldings {
     if (this.#generations[slot] !== this.generation() || ballot !== proposer.highestBallot(slot))
       return 0;
     const untilMs = this.#heldUntilMs[slot] ?? 0;
-    return untilMs === Number.POSITIVE_INFINITY || clock.monotonicMs() < untilMs ? ballot : 0;
+    if (untilMs === Number.POSITIVE_INFINITY || this.#fetching?.slot === slot) return ballot;
+    return clock.monotonicMs() < untilMs ? ballot : 0;
   }
 
   /** True if this node has won the slot in this generation, even if it has lost it since. */
@@ -80,6 +93,7 @@ export class SlotHoldings {
     for (let at = 0; at < claim.slots.length; at += 1) {
       const slot = claim.slots[at] as number;
       const isComplete = own?.hasHashes === true && agreeWith(own, at, votes, voters(slot));
+      const staysIncomplete = !isComplete && this.wasWon(slot) && !this.isComplete(slot);
       let quietMs = Number.POSITIVE_INFINITY;
       for (const { slots } of allVotes) quietMs = Math.min(quietMs, slots[at]?.quietMs ?? 0);
       this.#ballots[slot] = claim.ballots[at] ?? 0;
@@ -87,7 +101,34 @@ export class SlotHoldings {
       this.#lastRetryAtMs[slot] = nowMs - quietMs;
       this.#heldUntilMs[slot] = isComplete ? Number.POSITIVE_INFINITY : nowMs + incompleteMs;
       this.#hasChosen[slot] = 0;
+      this.#forgetFetch(slot);
+      if (staysIncomplete && own !== undefined) this.#fetch(slot, own, votes);
     }
+  }
+
+  /**
+   * The hashes of a busy slot may never be equal, because each owner removes dead rows at its own pace.
+   * Having everything that the voters had is just as good (rule: fetched slots).
+   */
+  #fetch(slot: number, own: Vote, votes: Election['votes']): void {
+    const [owners = [], ...otherLayouts] = this.#deps.votersOf(slot);
+    const voters = owners.filter((owner) => votes.has(owner));
+    const isIntact = (voter: number): boolean => votes.get(voter)?.mayHaveLost === false;
+    if (otherLayouts.length > 0 || !voters.every(isIntact)) return;
+    const others = voters.filter((voter) => votes.get(voter) !== own);
+    const fetched = others.length < voters.length ? this.#deps.fetchSlot(slot, others) : undefined;
+    if (fetched === undefined) return;
+    const fetching = { slot };
+    this.#fetching = fetching;
+    fetched.then((hasAll) => {
+      if (this.#fetching !== fetching) return;
+      this.#fetching = undefined;
+      if (hasAll) this.#heldUntilMs[slot] = Number.POSITIVE_INFINITY;
+    });
+  }
+
+  #forgetFetch(slot: number): void {
+    if (this.#fetching?.slot === slot) this.#fetching = undefined;
   }
 
   markChosen(slots: readonly number[]): void {
@@ -96,12 +137,17 @@ export class SlotHoldings {
 
   markIncomplete(slots: readonly number[]): void {
     const untilMs = this.#deps.clock.monotonicMs() + incompleteMs;
-    for (const slot of slots)
+    for (const slot of slots) {
       this.#heldUntilMs[slot] = Math.min(untilMs, this.#heldUntilMs[slot] ?? 0);
+      this.#forgetFetch(slot);
+    }
   }
 
   release(slots: readonly number[]): void {
-    for (const slot of slots) this.#heldUntilMs[slot] = 0;
+    for (const slot of slots) {
+      this.#heldUntilMs[slot] = 0;
+      this.#forgetFetch(slot);
+    }
   }
 }
 

@@ -123,6 +123,12 @@ export class AntiEntropyTasks {
     this.#schedule.onPeerUp(this.#ring.idOf(member));
   }
 
+  /** See `AntiEntropyScheduler.fetchSlot`. */
+  fetchSlot(slot: number, members: readonly number[]): PromiseLike<boolean> | undefined {
+    const peers = members.map((member) => this.#ring.idOf(member));
+    return this.#schedule.fetchSlot(slot, peers);
+  }
+
   /**
    * Returns the subset of `records` that every owner has on disk, in the same or a newer version.
    * All records must have the same owners.

@@ -143,6 +143,7 @@ export class Coordination {
       topology,
       ownSlots: slotCounts && new MasterSlots(this.slotMaps, slotCounts),
       requireService: (service) => this.servingGuard.requireService(service),
+      fetchSlot: (slot, members) => this.antiEntropy.fetchSlot(slot, members),
     });
     this.antiEntropy = new AntiEntropyTasks(components, {
       trees: deps.trees,

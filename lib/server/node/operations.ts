@@ -24,6 +24,7 @@ import { LockTable } from '../../replication/locks/lock-table.ts';
 import type { Coordinator } from '../../replication/operations/coordinator.ts';
 import { quorumPolicy } from '../../replication/operations/quorum-policy.ts';
 import { Consensus } from '../../replication/ordered/consensus.ts';
+import type { SlotFetcher } from '../../replication/ordered/slot-holdings.ts';
 import { QuorumLoader } from '../../replication/pipeline/load/quorum-loader.ts';
 import { ParticipantService } from '../../replication/pipeline/participant/participant-service.ts';
 import type { WritePipeline } from '../../replication/pipeline/pipeline.ts';
@@ -52,6 +53,7 @@ import { parentRecordKey } from '../../storage/records/record-key.ts';
 import { readRecordStatus } from '../../storage/records/stored-record.ts';
 
 export interface OperationsDeps {
+  readonly fetchSlot: SlotFetcher;
   readonly topology: Topology;
   /** Defined only with `cluster-enabled yes`. */
   readonly ownSlots: MasterSlots | undefined;
@@ -117,8 +119,10 @@ export class Operations {
       unfenced: deps.unfenced,
       unackedPops,
     };
-    this.#consensus = new Consensus(deps, (section, executor) =>
-      applySection(this.#commits, section, executor),
+    this.#consensus = new Consensus(
+      deps,
+      (section, executor) => applySection(this.#commits, section, executor),
+      options.fetchSlot,
     );
     this.#pipeline = createPipeline(deps, {
       consensus: this.#consensus,
