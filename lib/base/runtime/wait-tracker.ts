@@ -92,7 +92,7 @@ export class WaitTracker {
   /** Returns the milliseconds, by reason, that a request on these slots waited during `time`. */
   during(time: TimeSpan, slots: readonly number[]): ReadonlyMap<WaitReason, number> {
     const waits: Wait[] = [];
-    for (const slot of slots) {
+    for (const slot of new Set(slots)) {
       waits.push(...this.#waitsOn(slot));
       for (const wait of this.#writes) {
         if (overlap(wait, time) && wait.slots.has(slot)) waits.push(wait);

@@ -202,9 +202,11 @@ export class DeadElementCleaner {
   ): Promise<void> {
     const { elements, rows } = this.#replica;
     const report = async (meta: RecordKey): Promise<void> => {
-      if (elements.isCollection(meta)) return;
+      // A busy key may have been created and deleted again. The next pass removes those rows.
+      const isExplained = (): boolean => elements.isCollection(meta) || elements.isCleared(meta);
+      if (isExplained()) return;
       await this.#loadHidden(meta);
-      onInconsistent(meta);
+      if (!isExplained()) onInconsistent(meta);
     };
     // Usually the key's row was merely not cached, and reading it is much cheaper than a scan.
     await this.#inGroups(elements.takeHidden(), isStopped, async (meta) => {

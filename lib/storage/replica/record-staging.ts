@@ -367,13 +367,26 @@ export class RecordStaging implements ReplicaStore {
     waiter: CommitWaiter,
   ): boolean {
     if (flushed !== this.#deps.flushed()) return false;
+    let rebased: StagedRow[] | undefined;
     for (let at = 0; at < rows.length; at += 1) {
-      const { recordKey, previous = emptyBytes } = rows[at] as StagedRow;
+      const staged = rows[at] as StagedRow;
+      const { recordKey, previous = emptyBytes } = staged;
       const found = find(recordKey);
-      if (found === undefined || !sameBytes(found, previous)) return false;
+      if (found === undefined) return false;
+      if (sameBytes(found, previous)) continue;
+      if (found.length > 0 || !this.#isDeadElement(recordKey, previous)) return false;
+      rebased ??= [...rows];
+      rebased[at] = { ...staged, previous: undefined };
     }
-    this.write(rows, waiter);
+    this.write(rebased ?? rows, waiter);
     return true;
+  }
+
+  /** Such a row can be purged at any time, which changes neither its collection nor its successor. */
+  #isDeadElement(recordKey: RecordKey, row: Buffer): boolean {
+    if (!recordKey.isElement) return false;
+    const isRemoved = readRecordStatus(row).state === 'deleted';
+    return isRemoved || this.#elements.isCovered(recordKey, versionVectorIn(row));
   }
 
   /**

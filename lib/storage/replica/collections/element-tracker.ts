@@ -158,6 +158,11 @@ export class ElementTracker {
     enqueue(this.#cleared, meta);
   }
 
+  /** True if the key is queued for `takeCleared`. */
+  isCleared({ id }: RecordKey): boolean {
+    return this.#cleared.has(id);
+  }
+
   /** Queues a collection that still exists but has no elements. */
   markEmpty(meta: RecordKey): void {
     enqueue(this.#empty, meta);
@@ -173,6 +178,8 @@ export class ElementTracker {
     const collection = isPackedRow(row)
       ? this.collections.peek(meta)
       : this.collections.find(meta, row);
+    // A transaction that removes the last element deletes the key when it commits.
+    if (collection?.hasUnwrittenChanges) return false;
     return collection && collection.of(storedCollectionKind(row)).size === 0;
   }
 
