@@ -170,7 +170,7 @@ export interface Node {
   readonly election: MasterElection | undefined;
   /** Collects the node's state for `/metrics`. */
   measure(): Promise<NodeSnapshot>;
-  /** Returns the number of commands executed since the start or CONFIG RESETSTAT. */
+  /** Measures the work done so far. A write that is stored for a peer counts as half a command. */
   countCommands(): number;
   report(): Promise<RingReport>;
   readonly activity: RingActivity;
@@ -308,7 +308,7 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
     commandDeps: dispatch.backgroundContext('sentinel').deps,
     election,
     measure: createMetricsCollector(components, dispatch),
-    countCommands: () => dispatch.statistics.commands,
+    countCommands: () => dispatch.statistics.commands + counts.replicatedTransactions / 2,
     report: () => reporter.report(),
     activity,
     notReadyReason: () => readiness.notReadyReason,

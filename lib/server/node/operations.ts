@@ -110,6 +110,7 @@ export class Operations {
     const { unackedPops } = this;
     const { locator, replica, ring, settings, store, transport } = deps;
     this.#commits = {
+      counts: deps.counts,
       grantor,
       records: replica.staging,
       replica,
