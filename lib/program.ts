@@ -25,7 +25,11 @@ import { type LaunchedNode, launch, version } from './server/launch/launch.ts';
 import { openLog } from './server/launch/log.ts';
 import { notifyServiceManager } from './server/launch/service-manager.ts';
 import type { SignalHandlers } from './server/launch/signals.ts';
-import { tuneCompilerForRing, tuneMemory } from './server/launch/v8-tuning.ts';
+import {
+  tuneCompilerForRing,
+  tuneCompilerForSingleNode,
+  tuneMemory,
+} from './server/launch/v8-tuning.ts';
 
 tuneMemory();
 
@@ -92,7 +96,8 @@ async function serve(
     return;
   }
   let node: LaunchedNode | undefined;
-  if (config.text('seeds') !== '') tuneCompilerForRing(() => node?.countCommands() ?? 0);
+  if (config.text('seeds') === '') tuneCompilerForSingleNode();
+  else tuneCompilerForRing(() => node?.countCommands() ?? 0);
   const log = openLog(config, '/dev/stdout');
   if (config.text('logfile') !== '') fileLog = log;
   writePidFile(config, log);

@@ -17,9 +17,13 @@ export function tuneMemory(): void {
   setFlagsFromString('--no-compilation-cache');
 }
 
+export function tuneCompilerForSingleNode(): void {
+  raiseInliningBudget();
+}
+
 /**
- * In a ring, a request passes through many small functions. A single node runs far fewer, and keeps
- * V8's defaults. `countCommands` returns the number of commands that the node has executed.
+ * In a ring, a request passes through far more functions than on a single node, so compiling them is a
+ * cost of its own. `countCommands` returns the number of commands that the node has executed.
  */
 export function tuneCompilerForRing(countCommands: () => number): void {
   // Each is called too rarely to leave the interpreter soon. Starting with baseline code saves about
