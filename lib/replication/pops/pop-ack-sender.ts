@@ -2,7 +2,7 @@
  * Notifies owners that popped elements have reached their clients, with one lazy message per owner
  * per tick. An owner that is marked down may still hold the pops, because it may be starting, stalled
  * or partitioned. It is therefore notified when it is back up, except of pops made well after it
- * went down, which it never received.
+ * went down and well before it returns, which it never receives.
  *
  * If only the link to this node is broken, the owner does receive those pops. The other owners of
  * the popped keys are therefore asked to pass on what this node cannot deliver.
@@ -30,7 +30,7 @@ interface NewAcks {
 
 /** Acknowledgements that must be resent to one owner. */
 interface PendingAcks {
-  readonly acks: AckBatch[];
+  acks: AckBatch[];
   /** When the owner first failed to respond. */
   readonly sinceMs: number;
 }
@@ -121,8 +121,18 @@ export class PopAckSender {
       this.#await(owner);
       return;
     }
+    for (const one of acks) pending.acks.push(one);
+  }
+
+  /** A recent pop stays, because its proposal can still reach an owner that returns now. */
+  #dropUnreceived(owner: number): void {
+    const pending = this.#pending.get(owner);
+    if (pending === undefined) return;
     const latestMs = pending.sinceMs + this.#retentionMs();
-    for (const one of acks) if (one.poppedAtMs < latestMs) pending.acks.push(one);
+    const recentMs = this.#deps.system.clock.monotonicMs() - this.#retentionMs();
+    pending.acks = pending.acks.filter(
+      ({ poppedAtMs, sinceMs }) => poppedAtMs < latestMs || sinceMs > recentMs,
+    );
   }
 
   /** Resends once the owner is back up, or gives up when it is no longer a member. */
@@ -131,6 +141,7 @@ export class PopAckSender {
     system.timers.after(retryDelayMs, () => {
       const isAway = ring.isDown(owner);
       if (isAway && ring.retained.includes(owner)) {
+        this.#dropUnreceived(owner);
         this.#await(owner, true);
         return;
       }
