@@ -10,7 +10,7 @@ const value = 'x'.repeat(900);
 const range = (length: number) => Array.from({ length }, (_, at) => at);
 const fields = (count: number, bytes = 20) => range(count).flatMap((at) => [at, 'x'.repeat(bytes)]);
 /** Creates a hash whose fields have rows of their own, because the key exists already. */
-const hashOfRows = (key: number, count: number) => [
+const hashOfRows = (key: number | string, count: number) => [
   ['HSET', key, 0, ''],
   ['HSET', key, ...fields(count)],
 ];
@@ -35,10 +35,7 @@ const strings = (prefix: string, count: number) =>
   range(count).map((at) => ['SET', `${prefix}${at}`, value]);
 
 const expiringHashes = (count: number) =>
-  range(count).flatMap((at) => [
-    ['HSET', `session${at}`, ...fields(20)],
-    ['EXPIRE', `session${at}`, 5],
-  ]);
+  range(count).flatMap((at) => [...hashOfRows(`session${at}`, 20), ['EXPIRE', `session${at}`, 5]]);
 
 async function info(ring: SimRing, field: string, node = 0) {
   return Number((await ring.info(node, 'default')).get(field));
