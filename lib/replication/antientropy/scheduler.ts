@@ -49,7 +49,7 @@ const delaysMs: { readonly [End in ExchangeResult]: number } = {
   failed: 1000,
 };
 const jitterMs = 1000;
-/** Fetching a slot is followed by a pause that is this many times as long. */
+/** The pause after a slot fetch, as a multiple of its duration. It limits the load that fetches add. */
 const fetchPauseFactor = 4;
 
 export class AntiEntropyScheduler {
@@ -60,7 +60,7 @@ export class AntiEntropyScheduler {
   readonly #partners = new Map<PeerId, Partner>();
   #divergenceEvents = 0;
   #version = 0;
-  /** Performs the requested fetch, or undefined if there is none. */
+  /** The slot fetch that the worker runs next, if one was requested. */
   #fetch: (() => Promise<void>) | undefined;
   #fetchesFromMs = 0;
 

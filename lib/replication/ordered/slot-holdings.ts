@@ -37,7 +37,7 @@ export class SlotHoldings {
   /** When the ballot must be won again. Infinite if this node is complete. */
   readonly #heldUntilMs = new Float64Array(slotCount);
   readonly #hasChosen = new Uint8Array(slotCount);
-  /** The slot that is being fetched, while its success would make this node complete. */
+  /** The fetch in progress. Cleared by any event after which its result can no longer be trusted. */
   #fetching: { readonly slot: number } | undefined;
 
   constructor(deps: SlotHoldingsDeps) {

@@ -170,7 +170,7 @@ export interface Node {
   readonly election: MasterElection | undefined;
   /** Collects the node's state for `/metrics`. */
   measure(): Promise<NodeSnapshot>;
-  /** Measures the work done so far. A write that is stored for a peer counts as half a command. */
+  /** Returns the number of commands executed. A write replicated from a peer counts as half of one. */
   countCommands(): number;
   report(): Promise<RingReport>;
   readonly activity: RingActivity;

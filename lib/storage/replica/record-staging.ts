@@ -382,7 +382,7 @@ export class RecordStaging implements ReplicaStore {
     return true;
   }
 
-  /** Such a row can be purged at any time, which changes neither its collection nor its successor. */
+  /** True for a removed or superseded element. Purging its row does not invalidate a staged write. */
   #isDeadElement(recordKey: RecordKey, row: Buffer): boolean {
     if (!recordKey.isElement) return false;
     const isRemoved = readRecordStatus(row).state === 'deleted';

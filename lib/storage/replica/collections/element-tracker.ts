@@ -158,7 +158,7 @@ export class ElementTracker {
     enqueue(this.#cleared, meta);
   }
 
-  /** True if the key is queued for `takeCleared`. */
+  /** True if the key is queued for the removal of its dead element rows. */
   isCleared({ id }: RecordKey): boolean {
     return this.#cleared.has(id);
   }
@@ -178,7 +178,7 @@ export class ElementTracker {
     const collection = isPackedRow(row)
       ? this.collections.peek(meta)
       : this.collections.find(meta, row);
-    // A transaction that removes the last element deletes the key when it commits.
+    // If an uncommitted transaction has emptied the collection, it also deletes the key.
     if (collection?.hasUnwrittenChanges) return false;
     return collection && collection.of(storedCollectionKind(row)).size === 0;
   }
