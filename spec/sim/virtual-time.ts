@@ -103,6 +103,7 @@ export class VirtualTime {
       after: (delayMs, run) => at(this.#nowMs + Math.max(0, delayMs) / speed, run),
       soon,
       inPhase: (phase, run) => phases.add(phase, run),
+      handleRead: (run) => phases.handleRead(run),
       every: (periodMs, run) => {
         let next: Timer;
         const reschedule = (): void => {

@@ -61,6 +61,10 @@ export class ManualTime implements Clock, Timers {
     this.#phases.add(phase, run);
   }
 
+  handleRead(run: () => void): void {
+    this.#phases.handleRead(run);
+  }
+
   get pendingTimers(): number {
     return this.#entries.size;
   }

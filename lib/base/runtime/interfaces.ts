@@ -38,6 +38,8 @@ export interface Timers {
   soon(run: () => void): void;
   /** Like `soon`, but ordered relative to other output (output-phases.ts). */
   inPhase(phase: OutputPhase, run: () => void): void;
+  /** Runs the handler of a socket read at once. The output phases may follow within this call. */
+  handleRead(run: () => void): void;
 }
 
 export function sleepFor(timers: Timers, delayMs: number): Promise<void> {

@@ -7,11 +7,24 @@
  *   send      messages and replies are written to their sockets
  *
  * Work for a phase that has already started waits for the next iteration.
+ *
+ * If iterations have lately had just one socket read each, there is nothing to share. The phases then run
+ * as soon as that read has been handled, which is cheaper than scheduling them.
  */
 
 export type OutputPhase = 'propose' | 'append' | 'send';
 
 type Callback = () => void;
+
+/**
+ * An iteration with a single read gains a point, and each further read costs `sharedReadPenalty`. From
+ * `soloScore` on, reads flush their own output.
+ */
+const soloScore = 16;
+const maxScore = 24;
+const sharedReadPenalty = 4;
+/** After this many such reads, one waits for the end of its iteration, to see whether others follow. */
+const readsBetweenChecks = 16;
 
 export class OutputPhases {
   readonly #soon: (run: Callback) => void;
@@ -19,6 +32,9 @@ export class OutputPhases {
   readonly #append = new CallbackQueue();
   readonly #send = new CallbackQueue();
   #isScheduled = false;
+  #reads = 0;
+  #score = 0;
+  #flushingReadsLeft = 0;
 
   constructor(soon: (run: Callback) => void) {
     this.#soon = soon;
@@ -30,23 +46,50 @@ export class OutputPhases {
     if (!this.#isScheduled) this.#schedule();
   }
 
-  /** An append completes in promise callbacks, which run between the two steps. */
+  /** See `Timers.handleRead`. */
+  handleRead(handle: Callback): void {
+    if (this.#isScheduled || this.#flushingReadsLeft === 0) {
+      handle();
+      if (this.#isScheduled) this.#reads += 1;
+      return;
+    }
+    this.#flushingReadsLeft -= 1;
+    this.#isScheduled = true;
+    try {
+      handle();
+      this.#writeLog();
+    } finally {
+      this.#writeSockets();
+    }
+  }
+
+  /** An append may complete in promise callbacks, which run between the two steps. */
   #schedule(): void {
     this.#isScheduled = true;
     this.#soon(this.#writeLog);
-    this.#soon(this.#writeSockets);
+    this.#soon(this.#endIteration);
   }
+
+  readonly #endIteration = (): void => {
+    if (this.#reads > 0) {
+      const points = this.#reads === 1 ? 1 : -sharedReadPenalty * (this.#reads - 1);
+      this.#score = Math.max(0, Math.min(maxScore, this.#score + points));
+      this.#flushingReadsLeft = this.#score >= soloScore ? readsBetweenChecks : 0;
+      this.#reads = 0;
+    }
+    this.#writeSockets();
+  };
 
   readonly #writeLog = (): void => {
     this.#propose.run();
     this.#append.run();
   };
 
-  readonly #writeSockets = (): void => {
+  #writeSockets(): void {
     this.#isScheduled = false;
     if (!this.#propose.isEmpty || !this.#append.isEmpty) this.#schedule();
     this.#send.run();
-  };
+  }
 }
 
 class CallbackQueue {

@@ -4,14 +4,16 @@
  * `data` event are valid only during that callback.
  */
 import { type OnReadOpts, Socket, type SocketConstructorOpts } from 'node:net';
+import { arrayBufferView } from '../bytes.ts';
 
 const buffer = Buffer.allocUnsafeSlow(64 * 1024);
+const memory = buffer.buffer;
 
 /** The `onread` option for `connect`. */
 export const sharedReads: OnReadOpts = {
   buffer,
   callback(this: Socket, count: number): boolean {
-    this.emit('data', buffer.subarray(0, count));
+    this.emit('data', arrayBufferView(memory, 0, count));
     return true;
   },
 };

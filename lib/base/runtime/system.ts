@@ -34,6 +34,7 @@ const timers: Timers = {
   every: (periodMs, run) => grid.every(periodMs, run),
   soon: (run) => void setImmediate(run),
   inPhase: (phase, run) => phases.add(phase, run),
+  handleRead: (run) => phases.handleRead(run),
 };
 
 /**

@@ -116,7 +116,7 @@ export class Leadership {
   /** Incremented whenever a leadership transition may have changed write routing. */
   changes = 0;
   #ranAtMs = 0;
-  #heartbeatAtMs = 0;
+  #heartbeatAtMs = Number.NEGATIVE_INFINITY;
   readonly #heartbeatListeners = new Set<() => void>();
   /** Steps of work reported through `heartbeat` since the periodic timer last ran. */
   #steps = 0;

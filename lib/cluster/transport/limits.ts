@@ -52,7 +52,7 @@ export const maxPendingCalls = 20_000;
 export const maxConcurrentRequests = 20_000;
 
 /** A lazy message waits this long at most for another one to share its frame. */
-export const lazyDelayMs = 10;
+export const lazyDelayMs = 25;
 /** A frame of this size is worth sending by itself. */
 export const maxLazyBytes = 64 * 1024;
 

@@ -279,7 +279,8 @@ export class PeerLink implements SocketEvents {
   }
 
   onBytes(bytes: Buffer): void {
-    if (this.#state === 'ready') this.#readFrames(bytes);
+    const { timers } = this.#context.system;
+    if (this.#state === 'ready') timers.handleRead(() => this.#readFrames(bytes));
     else if (this.#state === 'authenticating') this.#continueHandshake(bytes);
   }
 

@@ -51,7 +51,7 @@ import { Voters } from './voters.ts';
  * Settled proposal IDs wait for between one and two times this long, so that they can piggyback on
  * another message.
  */
-const settleDelayMs = 20;
+const settleDelayMs = 50;
 const sweepPeriodMs = 100;
 /** A proposal that is held for this long has probably lost its proposer. */
 const abandonedMs = 1000;

@@ -9,11 +9,14 @@
  */
 
 import { noop } from '../../base/maybe-promise.ts';
+import type { Timer } from '../../base/runtime/interfaces.ts';
 import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import type { PeerCallDeps } from '../quorum/deps.ts';
 import { encodePopAcks, encodeRelayedPopAcks } from './pop-messages.ts';
 
 const retryDelayMs = 100;
+/** Shorter than the usual wait of a lazy message, since a crash meanwhile delivers the element again. */
+const maxDelayMs = 10;
 
 interface AckBatch {
   readonly numbers: readonly number[];
@@ -44,6 +47,7 @@ export class PopAckSender {
   #latestTakenAtMs = Number.POSITIVE_INFINITY;
   /** Undelivered acknowledgements, by owner. */
   readonly #pending = new Map<number, PendingAcks>();
+  #flushTimer: Timer | undefined;
 
   constructor(deps: PeerCallDeps, retentionMs: () => number) {
     this.#deps = deps;
@@ -86,7 +90,7 @@ export class PopAckSender {
   }
 
   #send(owner: number, acks: readonly AckBatch[], onFailure: () => void = noop): void {
-    const { ring, settings, transport } = this.#deps;
+    const { ring, settings, system, transport } = this.#deps;
     const fail = (): void => {
       this.#sendLater(owner, acks);
       onFailure();
@@ -99,6 +103,10 @@ export class PopAckSender {
     transport
       .call(ring.idOf(owner), peerKinds.ackPops, body, settings().timeoutMs, undefined, true)
       .listen(noop, fail);
+    this.#flushTimer ??= system.timers.after(maxDelayMs, () => {
+      this.#flushTimer = undefined;
+      transport.flushLazy();
+    });
   }
 
   #relay(owner: number, { numbers, relays }: NewAcks): void {

@@ -12,12 +12,14 @@ import type { PeerCallDeps } from './deps.ts';
 
 const expeditedMs = 1000;
 /** After a longer pause between writes, a copy would probably find no other message to join. */
-const maxPauseMs = 5 * lazyDelayMs;
+const maxPauseMs = 2 * lazyDelayMs;
+/** If the nearest owner is this far away, the other one may well answer first. */
+const farRoundTripMs = 10;
 
 export class SpareCopies {
   readonly #deps: PeerCallDeps;
   readonly #self: readonly number[];
-  #expeditedUntilMs = 0;
+  #expeditedUntilMs = Number.NEGATIVE_INFINITY;
   #lastWriteAtMs = Number.NEGATIVE_INFINITY;
   /** When to ask each member to expedite again. */
   readonly #askAgainAtMs: number[] = [];
@@ -40,7 +42,7 @@ export class SpareCopies {
     if (pauseMs > maxPauseMs || nowMs < this.#expeditedUntilMs) return undefined;
     const nearest = ring.nearest(owners, this.#self);
     if (nearest === undefined || ring.status(nearest) !== 'up') return undefined;
-    return ring.roundTripMs(owners) < lazyDelayMs ? nearest : undefined;
+    return ring.roundTripMs(owners) < farRoundTripMs ? nearest : undefined;
   }
 
   expediteOwn(): void {

@@ -119,10 +119,10 @@ export class Connection implements Client, SchedulableConnection, ReplyReceiver,
   }
 
   start(): void {
-    const { log } = this.#deps.system;
+    const { log, timers } = this.#deps.system;
     this.#deps.registry.add(this);
     this.#socket
-      .on('data', (chunk: Buffer) => this.#receive(chunk))
+      .on('data', (chunk: Buffer) => timers.handleRead(() => this.#receive(chunk)))
       .on('end', () => this.#receiveEnd())
       // Yield between portions of a large reply, so that a fast reader cannot starve other clients.
       .on('drain', () => (this.#replies.hasBacklog ? this.#deps.wake(this) : this.service()))

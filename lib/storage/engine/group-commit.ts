@@ -295,13 +295,13 @@ export class GroupCommit {
     this.#inFlight = batch;
     const { clock } = this.#system;
     const startedAtMs = this.#mode === 'always' ? clock.monotonicMs() : undefined;
-    this.#storage.batch(changes, sync).then(
-      () => {
-        this.syncWaitMs = startedAtMs === undefined ? 0 : clock.monotonicMs() - startedAtMs;
-        this.#onBatchCommitted(batch, row, sync);
-      },
-      (error: unknown) => this.#handleFailure(error),
-    );
+    const onWritten = (): void => {
+      this.syncWaitMs = startedAtMs === undefined ? 0 : clock.monotonicMs() - startedAtMs;
+      this.#onBatchCommitted(batch, row, sync);
+    };
+    const written = this.#storage.batch(changes, sync);
+    if (written === undefined) onWritten();
+    else written.then(onWritten, (error: unknown) => this.#handleFailure(error));
   }
 
   #nextCeiling(): Timestamp {

@@ -79,8 +79,9 @@ export interface Storage {
   /**
    * Applies the changes atomically and in order. With `sync`, this and all earlier batches are
    * durable on return; otherwise they have only been handed to the OS. Calls must not overlap.
+   * Returns undefined if the batch has succeeded at once.
    */
-  batch(changes: readonly RowChange[], sync: boolean): Promise<void>;
+  batch(changes: readonly RowChange[], sync: boolean): Promise<void> | undefined;
   /**
    * Syncs every batch that had returned before the call. Further batches may be written meanwhile.
    */
@@ -117,6 +118,7 @@ export interface Storage {
  * (reopening-engine.ts).
  */
 export interface StorageEngine extends Storage {
+  batch(changes: readonly RowChange[], sync: boolean): Promise<void>;
   /** Returns the size of the manifest that the next open must replay. */
   manifestBytes(): Promise<number>;
   /**
@@ -168,8 +170,8 @@ export interface DataFiles {
 
 /** An append-only file. Calls to `append` must not overlap. */
 export interface LogFile {
-  /** Hands the bytes to the OS without syncing them. */
-  append(bytes: Buffer): Promise<void>;
+  /** Hands the bytes to the OS without syncing them. Returns undefined if that has succeeded at once. */
+  append(bytes: Buffer): Promise<void> | undefined;
   /** Syncs everything that was appended before the call. */
   sync(): Promise<void>;
   close(): Promise<void>;

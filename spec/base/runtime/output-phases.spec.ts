@@ -35,6 +35,55 @@ describe('OutputPhases', () => {
     expect(await iterate()).to.deep.equal(['propose', 'append', 'send']);
   });
 
+  describe('after a socket read', () => {
+    const read = () => phases.handleRead(() => add('propose', () => add('send')));
+
+    /** Runs an iteration with this many reads, and returns whether each flushed its own output. */
+    async function readInOneIteration(count: number) {
+      const flushed = Array.from({ length: count }, () => {
+        read();
+        return seen.splice(0).join() === 'propose,send';
+      });
+      const later = flushed.filter((isFlushed) => !isFlushed).length;
+      expect(await iterate()).to.have.length(2 * later);
+      return flushed;
+    }
+
+    async function readAlone(count: number) {
+      const flushed: boolean[] = [];
+      for (let at = 0; at < count; at += 1) flushed.push(...(await readInOneIteration(1)));
+      return flushed;
+    }
+
+    it('flushes at once if reads have been arriving alone, except for occasional checks', async () => {
+      expect(await readAlone(16)).to.not.include(true);
+      expect((await readAlone(34)).filter((isFlushed) => !isFlushed)).to.have.length(2);
+    });
+
+    it('shares the output again once reads arrive together', async () => {
+      await readAlone(16);
+      for (let at = 0; at < 6; at += 1) await readInOneIteration(3);
+      for (let at = 0; at < 20; at += 1) expect(await readInOneIteration(3)).to.not.include(true);
+    });
+
+    it('leaves work for a phase that has started to the next iteration', async () => {
+      await readAlone(16);
+      phases.handleRead(() => add('append', () => add('propose')));
+      expect(seen.splice(0)).to.deep.equal(['append']);
+      expect(await iterate()).to.deep.equal(['propose']);
+    });
+
+    it('keeps working after a handler has thrown', async () => {
+      await readAlone(16);
+      const fail = () => {
+        add('append');
+        throw new Error('bug');
+      };
+      expect(() => phases.handleRead(fail)).to.throw('bug');
+      expect(await iterate()).to.deep.equal(['append']);
+    });
+  });
+
   for (const [running, added] of [
     ['propose', 'propose'],
     ['append', 'propose'],

@@ -311,24 +311,30 @@ class DiskLogFile implements LogFile {
     this.#appendLatency = appendLatency;
   }
 
-  async append(bytes: Buffer): Promise<void> {
+  append(bytes: Buffer): Promise<void> | undefined {
     const startMs = performance.now();
     // During an fsync, an append may have to wait for it.
-    const useSyncWrite = this.#syncs === 0 && this.#appendLatency.mayBlock(startMs);
-    const idleMs = useSyncWrite ? 0 : performance.nodeTiming.idleTime;
+    if (this.#syncs > 0 || !this.#appendLatency.mayBlock(startMs)) return this.#appendInPool(bytes);
     try {
-      for (let at = 0; at < bytes.length; ) {
-        const left = bytes.length - at;
-        at += useSyncWrite
-          ? writeSync(this.#file.fd, bytes, at, left)
-          : await writeAsync(this.#file.fd, bytes, at, left);
-      }
+      for (let at = 0; at < bytes.length; )
+        at += writeSync(this.#file.fd, bytes, at, bytes.length - at);
+    } catch (error) {
+      return Promise.reject(toStoreError(error));
+    }
+    const endMs = performance.now();
+    this.#appendLatency.record(endMs - startMs, endMs);
+    return undefined;
+  }
+
+  async #appendInPool(bytes: Buffer): Promise<void> {
+    const idleMs = performance.nodeTiming.idleTime;
+    try {
+      for (let at = 0; at < bytes.length; )
+        at += await writeAsync(this.#file.fd, bytes, at, bytes.length - at);
     } catch (error) {
       throw toStoreError(error);
     }
-    const endMs = performance.now();
-    const waitedMs = useSyncWrite ? endMs - startMs : performance.nodeTiming.idleTime - idleMs;
-    this.#appendLatency.record(waitedMs, endMs);
+    this.#appendLatency.record(performance.nodeTiming.idleTime - idleMs, performance.now());
   }
 
   async sync(): Promise<void> {

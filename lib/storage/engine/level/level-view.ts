@@ -1,6 +1,6 @@
 /** Point reads, cursors and snapshots of LevelDB. */
 import type { ClassicLevel, Iterator as LevelIterator } from 'classic-level';
-import { emptyBytes } from '../../../base/bytes.ts';
+import { emptyBytes, view } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
 import { isPromise, type MaybePromise } from '../../../base/maybe-promise.ts';
 import type { System, Timers } from '../../../base/runtime/interfaces.ts';
@@ -41,7 +41,12 @@ export function toLevelValue(row: Buffer): Buffer {
 
 /** Reverses `toLevelValue`. Older data may also contain values that really are empty. */
 function fromLevelValue(value: Buffer): Buffer {
-  return value.length === 1 && value[0] === 0 ? emptyBytes : value;
+  return value.length === 1 && value[0] === 0 ? emptyBytes : fromNative(value);
+}
+
+/** V8 gives an addon's buffers a second shape, for which it would recompile every function on bytes. */
+function fromNative(bytes: Buffer): Buffer {
+  return view(bytes, 0, bytes.length);
 }
 
 /** An open database. Every read of it goes through the guard. */
@@ -202,7 +207,7 @@ export class LevelCursor implements Cursor {
     try {
       const entries = await this.#readPage(pageSize);
       return entries.map(([key, value]) => ({
-        key,
+        key: fromNative(key),
         value: value === undefined ? emptyBytes : fromLevelValue(value),
       }));
     } catch (error) {

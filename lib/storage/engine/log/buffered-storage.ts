@@ -79,8 +79,8 @@ export class BufferedStorage implements Storage {
   readonly #system: Pick<System, 'timers' | 'hashes' | 'random'>;
   readonly #bufferBytes: number;
   #state: OpenState | undefined;
+  /** The batch that is being written, if there is one. */
   #writing: Promise<void> | undefined;
-  #isWriting = false;
   #idleTimer: Timer | undefined;
 
   constructor(
@@ -134,7 +134,7 @@ export class BufferedStorage implements Storage {
         chunkBytes: this.#bufferBytes * chunkShare,
         // If a batch is in flight, that batch reports the failure.
         onFailure: (error) => {
-          if (this.#state !== undefined && !this.#isWriting) onFailure(error);
+          if (this.#state !== undefined && this.#writing === undefined) onFailure(error);
         },
       });
       await replay(frames, buffer, flusher);
@@ -182,12 +182,15 @@ export class BufferedStorage implements Storage {
     return typeof row === 'object' && row.length > maxBorrowedBytes ? undefined : row;
   }
 
-  batch(changes: readonly RowChange[], sync: boolean): Promise<void> {
-    this.#isWriting = true;
-    this.#writing = this.#write(changes, sync).finally(() => {
-      this.#isWriting = false;
-    });
-    return this.#writing;
+  batch(changes: readonly RowChange[], sync: boolean): Promise<void> | undefined {
+    try {
+      this.#writing = this.#write(changes, sync)?.finally(() => {
+        this.#writing = undefined;
+      });
+      return this.#writing;
+    } catch (error) {
+      return Promise.reject(error);
+    }
   }
 
   async sync(): Promise<void> {
@@ -264,7 +267,7 @@ export class BufferedStorage implements Storage {
 
   async consolidate(): Promise<void> {
     const { log, flusher } = this.#requireOpen();
-    if (!this.#isWriting) log.rotate();
+    if (this.#writing === undefined) log.rotate();
     await flusher.flushed();
     await flusher.trimLog();
     await this.#engine.consolidate();
@@ -287,24 +290,34 @@ export class BufferedStorage implements Storage {
     return this.#engine.orphanedBytes();
   }
 
-  async #write(changes: readonly RowChange[], sync: boolean): Promise<void> {
+  #write(changes: readonly RowChange[], sync: boolean): Promise<void> | undefined {
     const { buffer, log, flusher } = this.#requireOpen();
     flusher.throwIfFailed();
-    if (buffer.isOversized(changes)) {
-      // An oversized batch goes straight to the engine. Flush earlier writes and drop the log
-      // first, so that recovery cannot replay them over this batch.
-      await flusher.flushed();
-      await this.#engine.sync();
-      await log.removeAll();
-      return this.#engine.batch(changes, true);
-    }
-    let frame = buffer.add(changes);
-    while (frame === undefined) {
-      await flusher.waitForSpace();
-      frame = buffer.add(changes);
-    }
-    await log.append(frame);
-    if (sync) await log.sync();
+    if (buffer.isOversized(changes)) return this.#writeOversized(changes);
+    const frame = buffer.add(changes);
+    if (frame === undefined)
+      return Promise.resolve(flusher.waitForSpace()).then(() => this.#write(changes, sync));
+    let logged = log.append(frame);
+    if (sync) logged = Promise.resolve(logged).then(() => log.sync());
+    if (logged !== undefined) return logged.then(() => this.#publish());
+    this.#publish();
+    return undefined;
+  }
+
+  /**
+   * An oversized batch goes straight to the engine. Earlier writes are flushed and the log is dropped
+   * first, so that recovery cannot replay them over this batch.
+   */
+  async #writeOversized(changes: readonly RowChange[]): Promise<void> {
+    const { log, flusher } = this.#requireOpen();
+    await flusher.flushed();
+    await this.#engine.sync();
+    await log.removeAll();
+    await this.#engine.batch(changes, true);
+  }
+
+  #publish(): void {
+    const { buffer, flusher } = this.#requireOpen();
     flusher.throwIfFailed();
     buffer.publish();
     if (buffer.usedBytes > this.#bufferBytes * highWaterShare)

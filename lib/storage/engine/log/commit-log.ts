@@ -106,18 +106,26 @@ export class CommitLog {
     this.#synced = flushed;
   }
 
-  /** Numbers and checksums the frame, then writes it without syncing. */
-  async append(frame: Buffer): Promise<void> {
-    const number = this.#last + 1;
-    sealFrame(frame, number, this.#synced, this.#crc32);
-    const newest = this.#segments.at(-1);
-    const isFull = newest === undefined || newest.isComplete;
-    const segment = isFull ? await this.#createSegment() : newest;
-    await segment.file.append(frame);
+  /** Numbers and checksums the frame, then writes it as `LogFile.append` does. */
+  append(frame: Buffer): Promise<void> | undefined {
+    sealFrame(frame, this.#last + 1, this.#synced, this.#crc32);
+    const newest = this.#segments[this.#segments.length - 1];
+    if (newest !== undefined && !newest.isComplete) return this.#appendTo(newest, frame);
+    return this.#createSegment().then((segment) => this.#appendTo(segment, frame));
+  }
+
+  #appendTo(segment: Segment, frame: Buffer): Promise<void> | undefined {
+    const appended = segment.file.append(frame);
+    if (appended !== undefined) return appended.then(() => this.#onAppended(segment, frame));
+    this.#onAppended(segment, frame);
+    return undefined;
+  }
+
+  #onAppended(segment: Segment, frame: Buffer): void {
     segment.bytes += frame.length;
     segment.isComplete = segment.bytes >= this.#fileBytes;
-    segment.last = number;
-    this.#last = number;
+    this.#last += 1;
+    segment.last = this.#last;
   }
 
   /** Makes the next frame start a new file. Must not be called during an append. */
