@@ -248,6 +248,7 @@ export class ReplicationTestNode {
     const longWaits = new WaitTracker(system.clock);
     const settings: OperationSettings = {
       timeoutMs: 500,
+      hasMemoryLimit: false,
       limits: { maxStringBytes: 1e6, siblingLimit: 100 },
       quorum: () => ({
         n: harness.n,

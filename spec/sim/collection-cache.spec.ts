@@ -131,6 +131,8 @@ for (const nodes of [1, 3]) {
         const keys = range(16).map((at) => `{tag}${at}`);
         for (const n of range(16)) {
           if (n === 10) await restart(ring);
+          // Without time for checkpoints, the number of loads would depend on the schedule.
+          await ring.time.advance(50);
           await pipeline(
             ring,
             keys.flatMap((key) => [add(key, n), ['EXPIRE', key, 1000]]),

@@ -76,6 +76,18 @@ export const costMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'lazy-under-memory-limit',
+    why: 'a copy is delayed although its owner may evict keys for want of it',
+    spec: 'spec/sim/spare-copies.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/quorum/spare-copies.ts',
+        find: 'if (settings().hasMemoryLimit) return undefined;',
+        replace: '',
+      },
+    ],
+  },
+  {
     name: 'lazy-message-stranded',
     why: 'a lazy message waits until another one is sent',
     spec: 'spec/sim/spare-copies.spec.ts',

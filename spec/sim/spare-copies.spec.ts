@@ -71,6 +71,12 @@ describe('the third copy of a write', () => {
     });
   }
 
+  it('is sent at once while a memory limit is set', async () => {
+    await start();
+    await ring.run(coordinator, 'CONFIG', 'SET', 'maxmemory', '100mb');
+    expect(await write(10)).to.equal(0);
+  });
+
   it('is sent at once if the second owner is far away', async () => {
     await start({ network: { delayMs: () => lazyDelayMs } });
     expect(await write(10)).to.equal(0);

@@ -13,6 +13,8 @@ export interface OperationSettings {
   /** `request-timeout-ms`, measured from the arrival of a request to its reply. */
   readonly timeoutMs: number;
   readonly limits: UpdateLimits;
+  /** True if `maxmemory` is set. */
+  readonly hasMemoryLimit: boolean;
   quorum(db: number): Quorum;
 }
 

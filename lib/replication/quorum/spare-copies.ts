@@ -35,7 +35,9 @@ export class SpareCopies {
 
   /** Call for each write. Returns the only peer among `owners` that needs it at once, if there is one. */
   choosePromptOwner(owners: readonly number[]): number | undefined {
-    const { ring, system } = this.#deps;
+    const { ring, settings, system } = this.#deps;
+    // An owner that has not received a delete would evict live keys, or refuse writes, to make room.
+    if (settings().hasMemoryLimit) return undefined;
     const nowMs = system.clock.monotonicMs();
     const pauseMs = nowMs - this.#lastWriteAtMs;
     this.#lastWriteAtMs = nowMs;

@@ -20,6 +20,7 @@ type RingShape = Pick<RingView, 'n' | 'layouts' | 'onChange'>;
 class Settings implements OperationSettings {
   readonly timeoutMs: number;
   readonly limits: OperationSettings['limits'];
+  readonly hasMemoryLimit: boolean;
   readonly #defaultQuorum: Quorum;
   readonly #byDb: ReadonlyMap<number, Quorum>;
 
@@ -30,6 +31,7 @@ class Settings implements OperationSettings {
       maxStringBytes: ring.n > 1 ? Math.min(maxStringBytes, maxRingStringBytes) : maxStringBytes,
       siblingLimit: config.number('sibling-limit'),
     };
+    this.hasMemoryLimit = config.number('maxmemory') > 0;
     const sizes = databaseQuorums(config);
     const strict = databaseFlags(config, 'quorum-strict-db');
     const increments = databaseFlags(config, 'sloppy-increments-db');
@@ -71,6 +73,7 @@ export function watchOperationSettings(
 
 const watchedDirectives = [
   'request-timeout-ms',
+  'maxmemory',
   'quorum-strict',
   'quorum-strict-db',
   'sloppy-increments',

@@ -32,7 +32,7 @@ function createOwner({ resumedAtMs = 0 } = {}) {
     },
     newestTimestamp: () => 1,
     counts: { elementsReturned: 0 },
-    transport: { call: () => new Deferred<Buffer>() },
+    transport: { call: () => new Deferred<Buffer>(), flushLazy: () => {} },
   };
   const run = (): never => {
     requeues += 1;
