@@ -26,7 +26,7 @@ export interface SchedulableConnection {
 export class ConnectionScheduler {
   readonly #system: System;
   readonly #waiting = new Fifo<SchedulableConnection>();
-  /** Time used in the current iteration. Reset each time the queue is processed. */
+  /** Time used since the queue was last processed. */
   #spentMs = 0;
   #isScheduled = false;
   #lastHeartbeatMs = Number.POSITIVE_INFINITY;
@@ -60,7 +60,9 @@ export class ConnectionScheduler {
     }
     if (this.#waiting.length === 0 && this.#spentMs < iterationBudgetMs) this.#run(connection);
     else this.#waiting.push(connection);
-    this.#scheduleNextIteration();
+    // Small amounts are carried over, so that a short request needs no callback to reset the budget.
+    if (this.#waiting.length > 0 || this.#spentMs >= iterationBudgetMs / 2)
+      this.#scheduleNextIteration();
   }
 
   /** Queues a connection that has more work for a later iteration. */

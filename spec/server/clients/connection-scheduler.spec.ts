@@ -68,6 +68,18 @@ class Loop {
 }
 
 describe('ConnectionScheduler', () => {
+  it('runs a series of short requests at once, and seldom needs a callback', () => {
+    const loop = new Loop();
+    let callbacks = 0;
+    for (let at = 0; at < 64; at += 1) {
+      loop.scheduler.schedule(loop.connection('a', iterationBudgetMs / 16));
+      expect(loop.takeRunOrder()).to.equal('a');
+      if (!loop.isIdle) callbacks += 1;
+      loop.iterate();
+    }
+    expect(callbacks).to.equal(8);
+  });
+
   it('runs connections immediately until the budget is spent and defers the rest', () => {
     const loop = new Loop();
     loop.schedule('a', 'b', 'c', 'd', 'e', 'f', 'g');
