@@ -169,10 +169,12 @@ describe('a write that one owner missed and another holds in a corrupt row', () 
 
   it('consults all owners as soon as a damaged block may have hidden the row', async () => {
     for (const missed of [1, 2]) {
-      const setup = [packed, `HSET ${key} c 3`] as const;
-      const lines = [`HLEN ${key}`];
-      const replies = await repliesAfterCorruption(setup, { missed, bad: 0 }, lines, 'block');
-      expect(replies).to.deep.equal([3]);
+      for (const creation of [packed, `HSET ${key} a ${tooLongToPack} b 2`]) {
+        const setup = [creation, `HSET ${key} c 3 b 5`] as const;
+        const lines = [`HLEN ${key}`];
+        const replies = await repliesAfterCorruption(setup, { missed, bad: 0 }, lines, 'block');
+        expect(replies).to.deep.equal([3]);
+      }
     }
   });
 
