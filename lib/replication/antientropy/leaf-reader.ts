@@ -16,7 +16,7 @@ import {
   scanPositionOf,
   slotRange,
 } from '../../storage/engine/keys.ts';
-import type { Cursor, KeyRange, StorageEntry } from '../../storage/engine/storage.ts';
+import type { Cursor, KeyRange, Snapshot, StorageEntry } from '../../storage/engine/storage.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import { parseRecordKey, type RecordKey } from '../../storage/records/record-key.ts';
 import { isDeadRow, maxTimestampInRow } from '../../storage/records/stored-record.ts';
@@ -41,6 +41,11 @@ export interface LeafRecords {
 /** Consecutive records in storage order. `end` is the key at which the next segment starts. */
 export interface LeafSegment extends LeafRecords {
   readonly end: Buffer;
+}
+
+interface SlotComparison extends Pick<LeafRecords, 'corrupt'> {
+  /** Zero for each leaf that matches its rows. */
+  readonly differences: readonly Hash64[];
 }
 
 const rowsPerRead = 256;
@@ -90,8 +95,7 @@ export class LeafReader {
       ({ key, value }, hash) => {
         const recordKey = parseRecordKey(key);
         if (hash === undefined) corrupt.push(recordKey);
-        else if ((hash.low | hash.high) !== 0)
-          entries.push(createEntry(recordKey, value, hash, nowMs, expiryMs));
+        else if (!isZero(hash)) entries.push(createEntry(recordKey, value, hash, nowMs, expiryMs));
       },
     );
     return { entries, corrupt, end: end ?? range.to };
@@ -115,36 +119,51 @@ export class LeafReader {
   async verifyLeaf(leaf: number, before: Hash64, sum: Hash64): Promise<void> {
     const isUnchanged = hash64Equals(before, this.#trees.leaf(leaf));
     if (isUnchanged && !hash64Equals(before, sum))
-      await this.checkSlot(Math.floor(leaf / leavesPerSlot));
+      await this.#correctSlot(Math.floor(leaf / leavesPerSlot));
   }
 
   /**
-   * Scans a slot, corrects its leaves and returns the keys of corrupt rows. Safe under concurrent
-   * writes: the snapshot and the leaf hashes are taken in the same tick, with no batch in flight,
-   * and only their difference is applied afterwards.
+   * Scans a slot, corrects its leaves and returns the keys of corrupt rows. Only a suspect slot is read
+   * from a snapshot, because taking one flushes the whole write buffer.
    */
   async checkSlot(slot: number): Promise<readonly RecordKey[]> {
+    await this.#store.readable();
+    const { corrupt, differences } = await this.#compareSlot(slot, this.#store);
+    return corrupt.length === 0 && differences.every(isZero) ? [] : this.#correctSlot(slot);
+  }
+
+  /**
+   * Safe under concurrent writes: the snapshot and the leaf hashes are taken in the same tick, with no
+   * batch in flight, and only their difference is applied afterwards.
+   */
+  async #correctSlot(slot: number): Promise<readonly RecordKey[]> {
     await this.#store.write([]);
     const snapshot = this.#store.snapshot();
     try {
-      const first = slot * leavesPerSlot;
-      const sums = Array.from({ length: leavesPerSlot }, (_, at) => this.#trees.leaf(first + at));
-      const corrupt: RecordKey[] = [];
-      const cursor = snapshot.cursor(slotRange(slot, slot + 1));
-      await this.#forEachRow(cursor, Number.POSITIVE_INFINITY, ({ key }, hash) => {
-        const sum = sums[Math.floor(scanPositionOf(key) / positionsPerLeaf) - first];
-        if (hash === undefined) corrupt.push(parseRecordKey(key));
-        else if (sum !== undefined) xorHashInto(sum, hash);
-      });
-      for (const [at, delta] of sums.entries()) {
-        if ((delta.low | delta.high) === 0) continue;
+      const { corrupt, differences } = await this.#compareSlot(slot, snapshot);
+      for (const [at, difference] of differences.entries()) {
+        if (isZero(difference)) continue;
         this.correctedLeaves += 1;
-        this.#trees.correct(first + at, delta);
+        this.#trees.correct(slot * leavesPerSlot + at, difference);
       }
       return corrupt;
     } finally {
       await snapshot.close();
     }
+  }
+
+  /** XORs the hash of each of the slot's leaves, as of this tick, with the hashes of its rows. */
+  async #compareSlot(slot: number, source: Pick<Snapshot, 'cursor'>): Promise<SlotComparison> {
+    const first = slot * leavesPerSlot;
+    const sums = Array.from({ length: leavesPerSlot }, (_, at) => this.#trees.leaf(first + at));
+    const corrupt: RecordKey[] = [];
+    const cursor = source.cursor(slotRange(slot, slot + 1));
+    await this.#forEachRow(cursor, Number.POSITIVE_INFINITY, ({ key }, hash) => {
+      const sum = sums[Math.floor(scanPositionOf(key) / positionsPerLeaf) - first];
+      if (hash === undefined) corrupt.push(parseRecordKey(key));
+      else if (sum !== undefined) xorHashInto(sum, hash);
+    });
+    return { corrupt, differences: sums };
   }
 
   /**
@@ -193,6 +212,10 @@ function createEntry(
 
 export function leafKeyRange(leaf: number): KeyRange {
   return dataRange(leaf * positionsPerLeaf, (leaf + 1) * positionsPerLeaf);
+}
+
+function isZero({ low, high }: Hash64): boolean {
+  return (low | high) === 0;
 }
 
 function xorAll(entries: readonly LeafEntry[]): Hash64 {

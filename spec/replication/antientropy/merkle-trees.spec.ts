@@ -158,6 +158,28 @@ describe('Merkle trees', () => {
     await harness.end();
   });
 
+  it('check a slot without a snapshot unless it differs from its leaves', async () => {
+    const harness = await ReplicaHarness.started(6);
+    const { replica, store, time, trees } = harness;
+    const recordKey = recordKeyOf(names[0] ?? '');
+    await harness.run(replica.mutate(recordKey, setMutation('milk')));
+    const before = nonEmptyLeaves(trees);
+    const snapshot = store.snapshot.bind(store);
+    let snapshots = 0;
+    store.snapshot = () => {
+      snapshots += 1;
+      return snapshot();
+    };
+    const reader = new LeafReader(store, replica, trees, time.system().clock);
+    await harness.run(reader.checkSlot(recordKey.slot));
+    expect(snapshots).to.equal(0);
+    trees.correct(recordKey.slot * leavesPerSlot, { low: 1, high: 0 });
+    await harness.run(reader.checkSlot(recordKey.slot));
+    expect(snapshots).to.equal(1);
+    expect(nonEmptyLeaves(trees)).to.deep.equal(before);
+    await harness.end();
+  });
+
   it('correct the leaf hash after a corrupt record is repaired', async () => {
     const harness = await ReplicaHarness.started(4);
     const recordKey = recordKeyOf(names[0] ?? '');
