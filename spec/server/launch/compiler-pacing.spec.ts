@@ -36,9 +36,22 @@ describe('CompilerPacing', () => {
   });
 
   it('defers optimization again two seconds after a burst', () => {
-    serve(10_000, 1000);
+    serve(2000, 1000);
     serve(100, 2000);
     expect(settings).to.deep.equal([quiet, busy, quiet]);
+  });
+
+  it('raises the threshold with the load, up to that of a quiet node', () => {
+    for (const perSecond of [2000, 8000, 16_000, 100_000]) serve(perSecond, 1000);
+    expect(settings).to.deep.equal([quiet, busy, 10, 20, quiet]);
+  });
+
+  it('lowers the threshold two seconds after the load has dropped', () => {
+    serve(16_000, 1000);
+    serve(1000, 2000 - samplePeriodMs);
+    expect(settings).to.deep.equal([quiet, 20]);
+    serve(1000, samplePeriodMs);
+    expect(settings).to.deep.equal([quiet, 20, busy]);
   });
 
   it('notices a burst after the statistics were reset', () => {
