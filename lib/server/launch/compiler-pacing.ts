@@ -1,34 +1,42 @@
 /**
- * Decides how often a function must run before V8 optimizes it.
+ * Decides which functions V8 optimizes, and how soon.
  *
  * Optimizing a ring member's code takes about ten seconds of CPU time, on up to four threads. A busy
- * node soon recovers that. On a lightly loaded one it gains little, and with few cores it delays
- * requests and failovers by hundreds of milliseconds. Such a node spreads the work over a
- * period that is more than ten times as long.
+ * node soon recovers that. On a lightly loaded one, with few cores, it delays requests and failovers
+ * by hundreds of milliseconds. Such a node optimizes its small functions, which is cheap and halves the
+ * cost of a request, and spreads the rest over a period that is more than ten times as long.
  *
- * On a busy node the threshold grows with the load. Code that serves requests then reaches it in
- * the same short time at any rate, while a burst of maintenance, which would never repay its
- * compilation, does not.
+ * A busy node starts with large functions. They inline most small ones, which are then never compiled
+ * on their own, and that saves a third of a new process's CPU time. Its threshold grows with the load.
+ * Code that serves requests thus reaches it in the same short time at any rate, while a burst of
+ * maintenance, which would never repay its compilation, does not.
  */
 
+export interface CompilerThresholds {
+  /** The number of V8's profiler ticks after which a function is optimized. */
+  readonly ticks: number;
+  /** A function with less bytecode than this is optimized after a single tick. */
+  readonly earlyBytes: number;
+}
+
 export const samplePeriodMs = 250;
-const busyCommandsPerSecond = 300;
+const busyCommandsPerSecond = 1000;
 const commandsPerSecondPerTick = 800;
 /** The load is the highest rate among this many samples, so that short pauses change nothing. */
 const recentSamples = 8;
 const minTicks = 3;
 const maxTicks = 40;
+const quiet: CompilerThresholds = { ticks: maxTicks, earlyBytes: 250 };
 
 export class CompilerPacing {
-  readonly #setTicks: (ticks: number) => void;
+  readonly #apply: (thresholds: CompilerThresholds) => void;
   readonly #rates: number[] = [];
   #commands = 0;
-  #ticks = maxTicks;
+  #current = quiet;
 
-  /** `setTicks` sets the number of V8's profiler ticks after which a function is optimized. */
-  constructor(setTicks: (ticks: number) => void) {
-    this.#setTicks = setTicks;
-    setTicks(this.#ticks);
+  constructor(apply: (thresholds: CompilerThresholds) => void) {
+    this.#apply = apply;
+    apply(this.#current);
   }
 
   /** Call every `samplePeriodMs` with the total number of commands, which may have been reset. */
@@ -37,15 +45,15 @@ export class CompilerPacing {
     if (rates.length === recentSamples) rates.shift();
     rates.push(((commands - this.#commands) * 1000) / samplePeriodMs);
     this.#commands = commands;
-    const ticks = ticksAt(Math.max(...rates));
-    if (ticks === this.#ticks) return;
-    this.#ticks = ticks;
-    this.#setTicks(ticks);
+    const next = thresholdsAt(Math.max(...rates));
+    if (next.ticks === this.#current.ticks && next.earlyBytes === this.#current.earlyBytes) return;
+    this.#current = next;
+    this.#apply(next);
   }
 }
 
-function ticksAt(commandsPerSecond: number): number {
-  if (commandsPerSecond < busyCommandsPerSecond) return maxTicks;
+function thresholdsAt(commandsPerSecond: number): CompilerThresholds {
+  if (commandsPerSecond < busyCommandsPerSecond) return quiet;
   const ticks = Math.round(commandsPerSecond / commandsPerSecondPerTick);
-  return Math.min(maxTicks, Math.max(minTicks, ticks));
+  return { ticks: Math.min(maxTicks, Math.max(minTicks, ticks)), earlyBytes: 0 };
 }

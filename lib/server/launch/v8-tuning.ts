@@ -43,15 +43,13 @@ function raiseInliningBudget(): void {
 
 /** Uses flags of the V8 in Node.js 20, which later versions lack. */
 function scheduleOptimization(countCommands: () => number): void {
-  // V8 would optimize the smallest functions first, and compile them again in each caller that inlines
-  // them. If large functions come first, most small ones are never compiled on their own, and a new
-  // process needs about a third less CPU time.
-  setFlagsFromString('--max-bytecode-size-for-early-opt=0');
+  // V8 would make large functions wait longest, although they inline the others.
   setFlagsFromString('--bytecode-size-allowance-per-tick=2000');
   // A function gains a tick whenever it has executed this many bytes of bytecode.
   setFlagsFromString('--interrupt-budget=16000');
-  const pacing = new CompilerPacing((ticks) =>
-    setFlagsFromString(`--ticks-before-optimization=${ticks}`),
-  );
+  const pacing = new CompilerPacing(({ ticks, earlyBytes }) => {
+    setFlagsFromString(`--ticks-before-optimization=${ticks}`);
+    setFlagsFromString(`--max-bytecode-size-for-early-opt=${earlyBytes}`);
+  });
   setInterval(() => pacing.sample(countCommands()), samplePeriodMs).unref();
 }

@@ -2,15 +2,17 @@ import { expect } from 'chai';
 import { CompilerPacing, samplePeriodMs } from '../../../lib/server/launch/compiler-pacing.ts';
 
 describe('CompilerPacing', () => {
-  const [quiet, busy] = [40, 3];
-  let settings: number[];
+  const quiet = { ticks: 40, earlyBytes: 250 };
+  const busyWith = (ticks: number) => ({ ticks, earlyBytes: 0 });
+  const busy = busyWith(3);
+  let settings: unknown[];
   let pacing: CompilerPacing;
   let commands: number;
 
   beforeEach(() => {
     settings = [];
     commands = 0;
-    pacing = new CompilerPacing((ticks) => settings.push(ticks));
+    pacing = new CompilerPacing((thresholds) => settings.push(thresholds));
   });
 
   function serve(perSecond: number, forMs: number) {
@@ -20,17 +22,17 @@ describe('CompilerPacing', () => {
     }
   }
 
-  it('defers optimization while the load is light', () => {
-    serve(200, 60_000);
+  it('optimizes only small functions early while the load is light', () => {
+    serve(900, 60_000);
     expect(settings).to.deep.equal([quiet]);
   });
 
-  it('optimizes early from the first busy sample, and through short pauses', () => {
-    serve(400, samplePeriodMs);
+  it('optimizes large functions early from the first busy sample, and through short pauses', () => {
+    serve(1200, samplePeriodMs);
     expect(settings).to.deep.equal([quiet, busy]);
     for (let burst = 0; burst < 5; burst += 1) {
       serve(0, 1500);
-      serve(400, samplePeriodMs);
+      serve(1200, samplePeriodMs);
     }
     expect(settings).to.deep.equal([quiet, busy]);
   });
@@ -41,17 +43,17 @@ describe('CompilerPacing', () => {
     expect(settings).to.deep.equal([quiet, busy, quiet]);
   });
 
-  it('raises the threshold with the load, up to that of a quiet node', () => {
+  it('raises the threshold with the load, up to a limit', () => {
     for (const perSecond of [2000, 8000, 16_000, 100_000]) serve(perSecond, 1000);
-    expect(settings).to.deep.equal([quiet, busy, 10, 20, quiet]);
+    expect(settings).to.deep.equal([quiet, busy, busyWith(10), busyWith(20), busyWith(40)]);
   });
 
   it('lowers the threshold two seconds after the load has dropped', () => {
     serve(16_000, 1000);
     serve(1000, 2000 - samplePeriodMs);
-    expect(settings).to.deep.equal([quiet, 20]);
+    expect(settings).to.deep.equal([quiet, busyWith(20)]);
     serve(1000, samplePeriodMs);
-    expect(settings).to.deep.equal([quiet, 20, busy]);
+    expect(settings).to.deep.equal([quiet, busyWith(20), busy]);
   });
 
   it('notices a burst after the statistics were reset', () => {
@@ -59,7 +61,7 @@ describe('CompilerPacing', () => {
     commands = 0;
     serve(100, samplePeriodMs);
     expect(settings).to.deep.equal([quiet]);
-    serve(400, samplePeriodMs);
+    serve(1200, samplePeriodMs);
     expect(settings).to.deep.equal([quiet, busy]);
   });
 });
