@@ -4,7 +4,10 @@
  * each round is checked against a model of a single Redis server. Fencing is checked under severe faults, on five nodes too.
  */
 
-import { checkLinearizability, formatFinding } from '../linearizability/checker.ts';
+import { mkdtempSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { checkLinearizability, type Finding, formatFinding } from '../linearizability/checker.ts';
 import { recordHistory } from '../linearizability/socket-clients.ts';
 import { SeededRandom } from '../sim/seeded-random.ts';
 import { type RingProcess, readInfoField } from '../support/ring-process.ts';
@@ -130,6 +133,13 @@ async function runRounds(
   );
 }
 
+/** Real processes cannot replay a round, and a counterexample omits what happened before it. */
+function saveHistory({ operations }: Finding): string {
+  const file = join(mkdtempSync(join(tmpdir(), 'redynamo-violation-')), 'history.json');
+  writeFileSync(file, JSON.stringify(operations, undefined, 1));
+  return file;
+}
+
 class Rounds {
   violations = 0;
   readonly #ring: RingProcess;
@@ -203,7 +213,9 @@ class Rounds {
           continue;
         }
         this.violations += 1;
-        if (this.violations <= maxShown) console.log(`round ${seed}: ${formatFinding(finding)}\n`);
+        if (this.violations > maxShown) continue;
+        console.log(`round ${seed}: ${formatFinding(finding)}`);
+        console.log(`  full history: ${saveHistory(finding)}\n`);
       }
     }
   }
