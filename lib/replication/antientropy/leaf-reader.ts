@@ -44,7 +44,7 @@ export interface LeafSegment extends LeafRecords {
 }
 
 interface SlotComparison extends Pick<LeafRecords, 'corrupt'> {
-  /** Zero for each leaf that matches its rows. */
+  /** For each leaf, the XOR of its hash and the hashes of its rows. It is zero if they match. */
   readonly differences: readonly Hash64[];
 }
 
@@ -152,7 +152,7 @@ export class LeafReader {
     }
   }
 
-  /** XORs the hash of each of the slot's leaves, as of this tick, with the hashes of its rows. */
+  /** Compares the current hashes of the slot's leaves with the hashes of the rows in `source`. */
   async #compareSlot(slot: number, source: Pick<Snapshot, 'cursor'>): Promise<SlotComparison> {
     const first = slot * leavesPerSlot;
     const sums = Array.from({ length: leavesPerSlot }, (_, at) => this.#trees.leaf(first + at));

@@ -13,9 +13,9 @@
  */
 
 export interface CompilerThresholds {
-  /** The number of V8's profiler ticks after which a function is optimized. */
+  /** V8 optimizes a function after this many profiler ticks, each a fixed amount of executed bytecode. */
   readonly ticks: number;
-  /** A function with less bytecode than this is optimized after a single tick. */
+  /** A function with less bytecode than this is optimized after its first profiler tick. */
   readonly earlyBytes: number;
 }
 

@@ -43,7 +43,7 @@ function raiseInliningBudget(): void {
 
 /** Uses flags of the V8 in Node.js 20, which later versions lack. */
 function scheduleOptimization(countCommands: () => number): void {
-  // V8 would make large functions wait longest, although they inline the others.
+  // By default, V8 optimizes large functions much later than small ones. This removes most of that delay.
   setFlagsFromString('--bytecode-size-allowance-per-tick=2000');
   // A function gains a tick whenever it has executed this many bytes of bytecode.
   setFlagsFromString('--interrupt-budget=16000');
