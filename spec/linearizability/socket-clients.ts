@@ -54,7 +54,9 @@ export async function recordHistory(options: HistoryOptions): Promise<HistoryRec
 async function connect(port: () => number): Promise<SocketConnection> {
   for (const endMs = performance.now() + timeoutMs; ; await sleep(reconnectMs)) {
     try {
-      return new SocketConnection(await RawClient.connect(port()));
+      return new SocketConnection(
+        await RawClient.connect(port(), { buffers: true, integersAsText: true }),
+      );
     } catch (error) {
       if (performance.now() > endMs) throw error;
     }
@@ -85,6 +87,7 @@ class SocketConnection implements Connection {
 function replyOf(reply: RawReply): Reply {
   if (reply instanceof Error) return `-${reply.message}`;
   if (Buffer.isBuffer(reply)) return reply.toString('latin1');
+  if (typeof reply === 'string') return Number(reply);
   return Array.isArray(reply) ? reply.map(replyOf) : reply;
 }
 

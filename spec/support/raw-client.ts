@@ -14,6 +14,8 @@ export interface RawClientOptions {
   readonly host?: string;
   /** Returns bulk and simple strings as buffers instead of strings. */
   readonly buffers?: boolean;
+  /** Returns integers as strings. The parser's own conversion rounds large ones incorrectly. */
+  readonly integersAsText?: boolean;
   /**
    * Disables decoding, as needed for RESP3. Read with `receive`, `receiveUntil` or
    * `readUntilClosed`.
@@ -48,6 +50,7 @@ export class RawClient {
       returnError: (error: Error) => this.#deliver(error),
       returnFatalError: (error: Error) => this.#deliver(error),
       returnBuffers: options.buffers ?? false,
+      stringNumbers: options.integersAsText ?? false,
     });
     this.#closed = new Promise((resolve) => socket.once('close', resolve));
     socket.on('error', () => socket.destroy());
