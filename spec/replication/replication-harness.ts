@@ -302,6 +302,7 @@ export class ReplicationTestNode {
       failover: new Failover({
         health: {
           hasSilentPeer: false,
+          isReturning: false,
           isSilent: () => false,
           isSteady: (member) => !view.isDown(member),
           maySeemSilent: () => false,

@@ -129,6 +129,79 @@ describe('fencing by default', () => {
     expect(await nodes.total('forwards')).to.equal(forwards);
   });
 
+  describe('on a node that is cut off from all others', () => {
+    const othersThan = (node: number) => ring.present.filter((other) => other !== node);
+    const sloppyWrites = async () =>
+      (await nodes.total('writes_sloppy_owner')) + (await nodes.total('writes_sloppy_fallback'));
+
+    function reconnect(a: number, b: number): void {
+      ring.heal(a, b);
+      ring.heal(b, a);
+    }
+
+    /** Pushes to `k` every 10 ms without waiting for the replies, and returns them. */
+    async function keepPushing(node: number, forMs: number): Promise<unknown[]> {
+      const replies: PromiseLike<unknown>[] = [];
+      for (let atMs = 0; atMs < forMs; atMs += 10) {
+        replies.push(ring.connect(node).send('RPUSH', 'k', 'cut off'));
+        await ring.time.advance(10);
+      }
+      return ring.time.run(Promise.all(replies));
+    }
+
+    it('refuses a write while only its fallbacks still seem up', async () => {
+      await nodes.on(first, 'RPUSH k a');
+      const undo = await injectFault(
+        ring,
+        { kind: 'isolate', node: first, atMs: 0, forMs: 0 },
+        noop,
+      );
+      expect(await nodes.on(first, 'DEL k')).to.match(/^-UNCERTAIN/);
+      expect(await nodes.on(first, 'RPUSH k b')).to.match(/^-(UNAVAILABLE|CLUSTERDOWN)/);
+      expect(await nodes.on(second, 'DEL k', 'RPUSH k c')).to.equal(1);
+      undo();
+      await ring.time.advance(5000);
+      expect(await nodes.on(second, 'LRANGE k 0 -1')).to.deep.equal(['c']);
+    });
+
+    it('refuses the writes that it has held back for silent owners', async () => {
+      separate([third], othersThan(third));
+      void ring.connect(third).send('GET', 'k');
+      await ring.time.advance(400);
+      for (const reply of await keepPushing(third, 1500))
+        expect(reply).to.match(/^-(UNAVAILABLE|CLUSTERDOWN)/);
+      expect(await sloppyWrites()).to.equal(0);
+    });
+
+    it('waits for the owners if a fallback is the first to reconnect', async () => {
+      separate([first], othersThan(first));
+      await ring.time.advance(3000);
+      reconnect(first, outsider);
+      const hasPeer = async () => (await ring.info(first)).get('members_up') === '2';
+      await ring.until(hasPeer, 10_000, 'the fallback is up');
+      for (const owner of [second, third]) reconnect(first, owner);
+      await keepPushing(first, 2500);
+      expect(await sloppyWrites()).to.equal(0);
+      expect(await nodes.on(first, 'RPUSH k a')).to.be.a('number');
+    });
+
+    it('writes sloppily if only a fallback returns', async () => {
+      separate([first], othersThan(first));
+      await ring.time.advance(3000);
+      reconnect(first, outsider);
+      await ring.time.advance(10_000);
+      expect(await nodes.on(first, 'RPUSH k a')).to.equal(1);
+    });
+  });
+
+  it('counts a sloppy write whose outcome is uncertain', async () => {
+    separate([first, outsider], [second, third, spare]);
+    await ring.time.advance(2000);
+    separate([first], [outsider]);
+    expect(await nodes.on(first, 'RPUSH k a')).to.match(/^-UNCERTAIN/);
+    expect(await nodes.total('writes_sloppy_owner')).to.equal(1);
+  });
+
   it('does not repeat a write sloppily if the majority may have committed it', async () => {
     loseReplies(outsider, 1, 50);
     const reply = ring.connect(outsider).send('RPUSH', 'k', 'a');

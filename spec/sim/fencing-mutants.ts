@@ -148,6 +148,54 @@ export const fencingMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'sloppy-with-silent-fallbacks',
+    why: 'a node that is cut off stores a write that no other node can receive',
+    spec: 'spec/sim/fenced-default.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/ordered/failover.ts',
+        find: 'this.#needsSilentMember(slot, [...owners, ...fallbacks])',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'held-write-goes-sloppy',
+    why: 'a write that has waited for silent owners is sent without regard to the fallbacks',
+    spec: 'spec/sim/fenced-default.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/route/router.ts',
+        find: '!rerouteQueue.canSend(request)',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'sloppy-on-return',
+    why: 'a node that was cut off writes sloppily before it has reconnected to the owners',
+    spec: 'spec/sim/fenced-default.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/ordered/failover.ts',
+        find: 'if (health.isReturning)',
+        replace: 'if (false)',
+      },
+    ],
+  },
+  {
+    name: 'unprobed-fallbacks',
+    why: 'a node of a large ring notices late that it is cut off',
+    spec: 'spec/cluster/membership/peer-health.spec.ts',
+    edits: [
+      {
+        file: 'lib/cluster/membership/peer-health.ts',
+        find: 'hasSilentPeer && !this.hasSilentPeer',
+        replace: 'false',
+      },
+    ],
+  },
+  {
     name: 'sends-to-silent-owners',
     why: 'a write is forwarded while most of its owners are silent',
     spec: 'spec/sim/fenced-default.spec.ts',

@@ -20,6 +20,7 @@ import { SloppyWatch } from './sloppy-watch.ts';
 /** Generous time limit for all requests to complete. */
 const timeoutMs = 20_000;
 const reconnectMs = 5;
+const breaksAllLinksMs = 500;
 /** Number of seeds with which each shrunken plan is tried. */
 const seedsPerCandidate = 12;
 /** Tolerated TTL error, which depends on how precisely the nodes agree on ring time. */
@@ -55,6 +56,8 @@ export async function simulateLinear(plan: LinearPlan): Promise<SimOutcome> {
     await runner.finish();
     sloppy?.stop();
     failures.push(...(sloppy?.failures ?? []));
+    if (sloppy?.keys.size && keepsMajorities(plan))
+      failures.push(`a single fault made a write to ${[...sloppy.keys]} sloppy`);
     if (mayFail && [...runner.failedNodes].some((node) => !mayFail.includes(node)))
       failures.push(`a healthy node failed a request: ${[...recorder.troubles.keys()]}`);
     const lastReply = JSON.stringify(recorder.operations.at(-1)?.reply);
@@ -96,6 +99,16 @@ export async function simulateLinear(plan: LinearPlan): Promise<SimOutcome> {
     events: ring.time.eventsRun,
     virtualMs: ring.time.nowMs - startedMs,
   };
+}
+
+/**
+ * True if no node can reach a fallback while it misses most owners. A short isolation is an exception,
+ * because it breaks only the connections that carry data meanwhile.
+ */
+function keepsMajorities({ actions, trouble }: LinearPlan): boolean {
+  const isShortIsolation = ({ forMs, kind }: LinearAction) =>
+    kind === 'isolate' && forMs < breaksAllLinksMs;
+  return trouble === 'failover' && !actions.some(isShortIsolation);
 }
 
 /** Once the faults have ended, no proposal may block the keys. */

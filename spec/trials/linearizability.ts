@@ -27,7 +27,14 @@ const busyRoundInterval = 8;
 const offsetMs = 200;
 const clockErrorMs = { exact: 5, apart: 20 };
 
-type InjectFault = (ring: RingProcess, random: SeededRandom) => Promise<void>;
+const sloppyWriteFields = ['writes_sloppy', 'writes_sloppy_owner', 'writes_sloppy_fallback'];
+
+/** `beforeKill` reads the counters that a kill would erase. */
+type InjectFault = (
+  ring: RingProcess,
+  random: SeededRandom,
+  beforeKill: () => Promise<void>,
+) => Promise<void>;
 
 const injectors: Readonly<Record<string, InjectFault>> = {
   healthy: () => Promise.resolve(),
@@ -70,6 +77,7 @@ export const linearizabilityTrials: readonly Trial[] = Object.entries(injectors)
 async function injectSevereFaults(
   { links, ring }: TrialHarness,
   random: SeededRandom,
+  beforeKill: () => Promise<void>,
 ): Promise<void> {
   const [one = 0, ...others] = random.shuffled([...ring.nodes.keys()]);
   const [other = 0] = others;
@@ -82,7 +90,7 @@ async function injectSevereFaults(
   ]);
   const processFault = random.pick<(isOn: boolean) => unknown>([
     (isOn) => ring.node(victim).kill(isOn ? 'SIGSTOP' : 'SIGCONT'),
-    (isOn) => (isOn ? ring.node(victim).kill() : ring.restart(victim)),
+    (isOn) => (isOn ? beforeKill().then(() => ring.node(victim).kill()) : ring.restart(victim)),
   ]);
   const faults = random.shuffled([networkFault, processFault]).slice(random.below(2));
   await Promise.all(
@@ -112,7 +120,7 @@ function fencingTrial(mode: FencingMode, size: number): Trial {
     async run(report, harness, options) {
       const directives = mode === 'strict' ? ['--quorum-strict', 'yes'] : [];
       const ring = await harness.start({ nodes: size, directives });
-      const inject: InjectFault = (_, random) => injectSevereFaults(harness, random);
+      const inject: InjectFault = (_, ...args) => injectSevereFaults(harness, ...args);
       await runRounds(new Rounds(ring, inject, false, mode), report, options);
     },
   };
@@ -176,7 +184,11 @@ class Rounds {
     const isBusyRound = this.#mode === undefined && seed % busyRoundInterval === 0;
     const isEager = random.chance(0.5);
     const before = await this.#exemptions();
-    const until = this.#inject(this.#ring, random);
+    let isSkipped = false;
+    const checkExemptions = async (): Promise<void> => {
+      if ((await this.#exemptions()) !== before) isSkipped = true;
+    };
+    const until = this.#inject(this.#ring, random, checkExemptions);
     const groups = isBusyRound ? 6 : 3;
     const clients = isBusyRound ? 30 : random.between(3, 6);
     const recorders = await Promise.all(
@@ -194,7 +206,7 @@ class Rounds {
       ),
     );
     this.#rounds += 1;
-    const isSkipped = (await this.#exemptions()) !== before;
+    await checkExemptions();
     if (isSkipped) this.#skipped += 1;
     const errorMs = this.#hasClockSkew ? clockErrorMs.apart : clockErrorMs.exact;
     const clocks = {
@@ -223,7 +235,8 @@ class Rounds {
   /** Counts the events that exempt a round: sloppy writes, or suspicions where faults should be mild. */
   async #exemptions(): Promise<string> {
     if (this.#mode === 'strict') return '';
-    const field = this.#mode === 'default' ? 'writes_sloppy' : 'suspicions_refuted';
-    return (await readInfoField(this.#ring.nodes, field)).join();
+    const fields = this.#mode === 'default' ? sloppyWriteFields : ['suspicions_refuted'];
+    const counts = await Promise.all(fields.map((field) => readInfoField(this.#ring.nodes, field)));
+    return counts.join();
   }
 }

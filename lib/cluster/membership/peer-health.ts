@@ -15,6 +15,7 @@ import { peerErrorTexts } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import type { System, Timer } from '../../base/runtime/interfaces.ts';
 import type { PeerStatus } from '../gossip/member.ts';
+import { maxDialDelayMs } from '../transport/limits.ts';
 import { peerKinds } from '../transport/peer-messages.ts';
 import { PeerError, type PeerId, type Transport } from '../transport/transport.ts';
 import { MinRoundTrip } from './min-round-trip.ts';
@@ -87,6 +88,9 @@ export class PeerHealth {
   readonly #silentListeners: ((member: number) => void)[] = [];
   /** The peers that the current round of routine pings has yet to reach, taken from the end. */
   #round: Peer[] = [];
+  /** True from the loss of the last peer until one is up again. */
+  #isCutOff = false;
+  #returnedAtMs = Number.NEGATIVE_INFINITY;
   #ticks = 0;
   #isRunning = false;
   /** Undefined while there are no peers. */
@@ -218,6 +222,11 @@ export class PeerHealth {
     return gapMs >= this.#options.silenceMs / 4 - 2 * healthTickMs;
   }
 
+  /** True shortly after this node was cut off. The peers that are still down may be reconnecting. */
+  get isReturning(): boolean {
+    return this.#system.clock.monotonicMs() - this.#returnedAtMs < maxDialDelayMs;
+  }
+
   onSilent(listener: (member: number) => void): void {
     this.#silentListeners.push(listener);
   }
@@ -287,6 +296,9 @@ export class PeerHealth {
       const isDue = peer === routine || peer.stateVersion < stateVersion || needsProbe;
       if (isDue && nowMs - peer.pingedAtMs > pingPeriodMs - healthTickMs / 2) this.#ping(peer);
     }
+    // This node may be the one that is cut off. Routine pings would take long to show that.
+    if (hasSilentPeer && !this.hasSilentPeer)
+      for (const peer of this.#byId.values()) this.#ping(peer);
     this.hasSilentPeer = hasSilentPeer;
   }
 
@@ -375,11 +387,16 @@ export class PeerHealth {
   /** Notifies the listeners if the peer went down or came up. */
   #notify(peer: Peer, before: PeerStatus): void {
     const now = peer.core.status;
-    if (before !== 'down' && now === 'down')
+    if (before !== 'down' && now === 'down') {
+      this.#isCutOff = [...this.#byId.values()].every(({ core }) => core.status === 'down');
       for (const listener of this.#downListeners) listener(peer.member, peer.id);
+    }
     if (before !== 'down' || now === 'down') return;
+    const nowMs = this.#system.clock.monotonicMs();
+    if (this.#isCutOff) this.#returnedAtMs = nowMs;
+    this.#isCutOff = false;
     // A node that starts needs precise readings of its peers' clocks, which take several pings.
-    peer.watchedUntilMs = this.#system.clock.monotonicMs() + this.#options.silenceMs;
+    peer.watchedUntilMs = nowMs + this.#options.silenceMs;
     for (const listener of this.#upListeners) listener(peer.member);
   }
 }

@@ -31,7 +31,7 @@ interface Witness {
 export interface FailoverDeps extends PeerCallDeps {
   readonly health: Pick<
     PeerHealth,
-    'hasSilentPeer' | 'isSilent' | 'isSteady' | 'maySeemSilent' | 'onSilent'
+    'hasSilentPeer' | 'isReturning' | 'isSilent' | 'isSteady' | 'maySeemSilent' | 'onSilent'
   >;
 }
 
@@ -72,11 +72,28 @@ export class Failover implements Coordinators {
   /** A request that is sent while most owners are silent would probably end with an unknown outcome. */
   isInDoubt(slot: number): boolean {
     const { health, ring } = this.#deps;
-    if (!health.hasSilentPeer) return false;
+    return health.hasSilentPeer && this.#needsSilentMember(slot, ring.ownersOf(slot));
+  }
+
+  /**
+   * True while this node is losing or regaining contact with the ring. The owners that it misses may then
+   * have a majority, and a fallback that seems up may be out of reach.
+   */
+  isSloppyQuorumInDoubt(slot: number): boolean {
+    const { health, ring } = this.#deps;
     const owners = ring.ownersOf(slot);
+    const fallbacks = ring.fallbacksOf(slot);
+    if (fallbacks.length === 0 || ring.countUp(owners) >= majorityOf(owners.length)) return false;
+    if (health.isReturning) return true;
+    return health.hasSilentPeer && this.#needsSilentMember(slot, [...owners, ...fallbacks]);
+  }
+
+  /** True if enough of the members are up for a majority's worth of copies, but too few respond. */
+  #needsSilentMember(slot: number, members: readonly number[]): boolean {
+    const { health, ring } = this.#deps;
     let silent = 0;
-    for (const owner of owners) if (health.isSilent(owner) && !ring.isDown(owner)) silent += 1;
-    const spare = ring.countUp(owners) - majorityOf(owners.length);
+    for (const member of members) if (health.isSilent(member) && !ring.isDown(member)) silent += 1;
+    const spare = ring.countUp(members) - majorityOf(ring.ownersOf(slot).length);
     return spare >= 0 && silent > spare;
   }
 

@@ -393,6 +393,12 @@ describe('PeerHealth with 30 peers', () => {
     expect(health.status(member)).to.equal('down');
   });
 
+  it('soon finds all peers silent if it is cut off', async () => {
+    for (const member of peers) network.pause(`n${member}`);
+    await time.advance(silenceMs - 100);
+    expect(peers.filter((member) => !health.isSilent(member))).to.deep.equal([]);
+  });
+
   it('does not ping a peer that keeps responding to requests', async () => {
     const member = await justPinged();
     for (let left = 200; left > 0; left -= 1) {

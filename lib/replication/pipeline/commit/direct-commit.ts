@@ -49,8 +49,11 @@ export class DirectCommit {
     const { flushes, read, request, rows, store } = executed;
     const w = request.w ?? this.#configuredW(rows[0]?.recordKey.db ?? 0);
     this.refuseUnlessReachable(executed, w);
-    if (executed.batch?.hintTarget !== undefined) this.#admitOnFallback(executed);
+    const isFallback = executed.batch?.hintTarget !== undefined;
+    if (isFallback) this.#admitOnFallback(executed);
     const pop = this.#trackPop(executed);
+    // A write that ends as uncertain affects its keys too.
+    if (request.isSloppy && !request.isReadOnly) this.#deps.counts.countSloppy(isFallback);
     const reads = this.awaitReads(executed);
     const groups = splitByGroup(this.#deps, executed);
     if (rows.length > 0 && flushes.size === 0 && reads === undefined && groups === undefined) {

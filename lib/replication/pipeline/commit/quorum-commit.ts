@@ -183,8 +183,6 @@ export class QuorumCommit implements ReplicatedWrite, RequestWait {
     // An election during the commit may not have seen the rows.
     this.#deps.unfenced.add(this.records, this.#deps.ring.self);
     this.#settled?.resolve();
-    if (error === undefined && this.isSloppy)
-      this.#deps.counts.countSloppy(this.#executed.batch?.hintTarget !== undefined);
     if (error === undefined) waiter.resolve();
     else waiter.reject(error);
     this.#deps.pendingCommits.end(this.#number, this.records, error);

@@ -10,6 +10,8 @@ import { maxReroutes } from '../../../cluster/leadership/leadership.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
 import type { StagedRow } from '../../../storage/replica/record-store.ts';
 import { notifyWhenSettled } from '../../../storage/replica/record-store.ts';
+import type { Failover } from '../../ordered/failover.ts';
+import { isFenceable } from '../../quorum/fencing.ts';
 import { NoResponseError } from '../../quorum/quorum-errors.ts';
 import type { Coordinators } from '../../quorum/routes.ts';
 import { announcedCoordinators } from '../../quorum/routes.ts';
@@ -32,12 +34,15 @@ import { isResultError } from '../requests/write-request.ts';
 import type { RingModeDeps, RingStages } from './ring-mode.ts';
 import { RingMode } from './ring-mode.ts';
 
-export type DirectModeDeps = RingModeDeps & DirectLoadDeps & OrderingDeps;
+export type DirectModeDeps = RingModeDeps &
+  DirectLoadDeps &
+  OrderingDeps & { readonly failover: Pick<Failover, 'isSloppyQuorumInDoubt'> };
 
 export class DirectMode extends RingMode {
   protected readonly name: ModeName = 'direct';
   protected readonly coordinators: Coordinators;
   readonly #deps: DirectModeDeps;
+  readonly #sloppyCoordinators: Coordinators;
   readonly #beginOrdered: (request: WriteRequest) => void;
 
   constructor(
@@ -48,7 +53,23 @@ export class DirectMode extends RingMode {
     super(deps, stages);
     this.coordinators = announcedCoordinators(deps.ring);
     this.#deps = deps;
+    this.#sloppyCoordinators = {
+      ...this.coordinators,
+      isInDoubt: (slot) => deps.failover.isSloppyQuorumInDoubt(slot),
+    };
     this.#beginOrdered = beginOrdered;
+  }
+
+  /**
+   * A node that is cut off on its own must not write sloppily to keys that the others keep fenced, so such
+   * a write waits while the node's view of its peers is changing (rule: going sloppy).
+   */
+  override begin(request: WriteRequest): void {
+    super.begin(request);
+    const { access, isReadOnly, policy, recordKeys, w } = request;
+    if (isReadOnly || access === 'context' || policy.isDirect) return;
+    if (isFenceable(this.#deps, recordKeys[0]?.db ?? 0, policy.strict, undefined, w))
+      request.coordinators = this.#sloppyCoordinators;
   }
 
   /** A plain SET needs no quorum read. */

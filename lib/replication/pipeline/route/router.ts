@@ -83,10 +83,13 @@ export class Router {
 
   /** Sends the request once it cannot overtake an earlier one on its slots. */
   resend(request: WriteRequest, rules: RouteRules): void {
+    const { rerouteQueue } = this.#deps;
     this.end(request, rules);
-    this.#deps.rerouteQueue.enqueue(request, (isInTime) => {
+    rerouteQueue.enqueue(request, (isInTime) => {
       const next = isInTime && request.isPending ? rules.reconsider(request) : undefined;
       if (next === undefined) request.fail(new NotCoordinator());
+      // A new mode may have its own reason to wait, which also holds back the requests that follow.
+      else if (!rerouteQueue.canSend(request)) this.resend(request, next);
       else if (this.#send(request, next)) this.#listener.onRoutedHere(request);
     });
   }
