@@ -298,7 +298,7 @@ export class PeerHealth {
     }
     // This node may be the one that is cut off. Routine pings would take long to show that.
     if (hasSilentPeer && !this.hasSilentPeer)
-      for (const peer of this.#byId.values()) this.#ping(peer);
+      for (const peer of this.#byId.values()) if (nowMs >= peer.watchedUntilMs) this.#ping(peer);
     this.hasSilentPeer = hasSilentPeer;
   }
 
