@@ -88,7 +88,7 @@ export class PeerHealth {
   readonly #silentListeners: ((member: number) => void)[] = [];
   /** The peers that the current round of routine pings has yet to reach, taken from the end. */
   #round: Peer[] = [];
-  /** True from the loss of the last peer until one is up again. */
+  /** True while all peers are down, except at startup. */
   #isCutOff = false;
   #returnedAtMs = Number.NEGATIVE_INFINITY;
   #ticks = 0;
@@ -222,7 +222,7 @@ export class PeerHealth {
     return gapMs >= this.#options.silenceMs / 4 - 2 * healthTickMs;
   }
 
-  /** True shortly after this node was cut off. The peers that are still down may be reconnecting. */
+  /** True shortly after an isolation has ended, while the remaining peers may still be reconnecting. */
   get isReturning(): boolean {
     return this.#system.clock.monotonicMs() - this.#returnedAtMs < maxDialDelayMs;
   }

@@ -88,7 +88,7 @@ export class Router {
     rerouteQueue.enqueue(request, (isInTime) => {
       const next = isInTime && request.isPending ? rules.reconsider(request) : undefined;
       if (next === undefined) request.fail(new NotCoordinator());
-      // A new mode may have its own reason to wait, which also holds back the requests that follow.
+      // The request may have changed its commit mode, or an earlier one may have been queued again.
       else if (!rerouteQueue.canSend(request)) this.resend(request, next);
       else if (this.#send(request, next)) this.#listener.onRoutedHere(request);
     });
