@@ -15,10 +15,10 @@ describe('the write buffer under little load', () => {
     await harness.run(harness.writer.write('first', 'value'));
   });
 
-  /** Writes 50 KB per second, which is less than 1/64 of the buffer. */
+  /** Writes 400 KB per second, which is less than 1/64 of the buffer. */
   async function writeSlowly(seconds: number): Promise<void> {
     for (let step = 0; step < 4 * seconds; step += 1) {
-      await harness.run(harness.writer.write('other', `${step}`.padEnd(12_500)));
+      await harness.run(harness.writer.write('other', `${step}`.padEnd(100_000)));
       await harness.time.advance(250);
     }
   }
@@ -28,10 +28,11 @@ describe('the write buffer under little load', () => {
     expect(isFlushed()).to.equal(true);
   });
 
-  it('is flushed during slow writes only once it holds a full engine batch', async () => {
-    await writeSlowly(9);
+  it('is flushed during slow writes down to its newest quarter', async () => {
+    await writeSlowly(19);
     expect(isFlushed()).to.equal(false);
-    await writeSlowly(4);
+    await writeSlowly(5);
     expect(isFlushed()).to.equal(true);
+    expect(harness.disk.rows.has(mapKey(testDataKey('other')))).to.equal(false);
   });
 });

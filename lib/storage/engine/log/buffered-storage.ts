@@ -45,13 +45,13 @@ const chunkShare = 1 / 64;
 /** Log segment size as a fraction of the buffer. Smaller segments free their disk space sooner. */
 const fileShare = 1 / 8;
 /**
- * The whole buffer is flushed after `idleMs` without writes, which makes room for the next burst. It is
- * also flushed if less than `slowShare` of it was written in that time, but only once it holds a full
- * engine batch, so that a slow writer's changes coalesce. A larger backlog would cause a burst of work,
- * because an inline collection is rewritten by each batch that changes it.
+ * The whole buffer is flushed after `idleMs` without writes, which makes room for the next burst. If less
+ * than `slowShare` of it was written in that time, the newest `retainedShare` stays. Rows that are
+ * overwritten within that window never reach the engine, and the others leave it one batch at a time.
  */
 const idleMs = 1000;
 const slowShare = 1 / 64;
+const retainedShare = 1 / 4;
 /** Opening the engine takes about 30 ms per MB of MANIFEST. */
 const defaultMaxManifestBytes = 1024 * 1024;
 const defaultCheckIntervalMs = 60_000;
@@ -331,9 +331,11 @@ export class BufferedStorage implements Storage {
       if (this.#state === undefined) return;
       const { buffer, flusher } = this.#state;
       const isSlow = buffer.end - end < this.#bufferBytes * slowShare;
-      const hasBacklog = buffer.usedBytes > this.#bufferBytes * chunkShare;
-      if (buffer.end === end || (isSlow && hasBacklog)) flusher.flushDownTo(0);
-      else this.#idleTimer = this.#flushIfIdle(buffer.end);
+      if (buffer.end === end) flusher.flushDownTo(0);
+      else {
+        if (isSlow) flusher.flushDownTo(this.#bufferBytes * retainedShare);
+        this.#idleTimer = this.#flushIfIdle(buffer.end);
+      }
     });
   }
 
