@@ -52,8 +52,8 @@ describe('the third copy of a write', () => {
 
   it('waits if writes follow each other, and arrives soon even if no other message does', async () => {
     await start();
-    expect(await write(1)).to.equal(0);
     for (let round = 0; round < 5; round += 1) {
+      expect(await write(1)).to.equal(0);
       expect(await write(5)).to.equal(5);
       await ring.time.advance(lazyDelayMs + 1);
       for (const node of ring.present)
@@ -78,7 +78,7 @@ describe('the third copy of a write', () => {
   });
 
   it('is sent at once if the second owner is far away', async () => {
-    await start({ network: { delayMs: () => lazyDelayMs } });
+    await start({ network: { delayMs: () => 25 } });
     expect(await write(10)).to.equal(0);
   });
 

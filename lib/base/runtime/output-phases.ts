@@ -24,7 +24,7 @@ const soloScore = 16;
 const maxScore = 24;
 const sharedReadPenalty = 4;
 /** After this many such reads, one waits for the end of its iteration, to see whether others follow. */
-const readsBetweenChecks = 16;
+const readsBetweenChecks = 64;
 
 export class OutputPhases {
   readonly #soon: (run: Callback) => void;

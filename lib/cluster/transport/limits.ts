@@ -51,8 +51,10 @@ export const maxPendingCalls = 20_000;
 /** Maximum number of requests being handled per link. Further ones are rejected with BUSY. */
 export const maxConcurrentRequests = 20_000;
 
+/** Lazy messages are checked at the instants of the failure detector, which costs no extra wakeup. */
+export const lazyTickMs = 25;
 /** A lazy message waits this long at most for another one to share its frame. */
-export const lazyDelayMs = 25;
+export const lazyDelayMs: number = 2 * lazyTickMs;
 /** A frame of this size is worth sending by itself. */
 export const maxLazyBytes = 64 * 1024;
 

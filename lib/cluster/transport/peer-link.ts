@@ -79,7 +79,7 @@ export interface LinkContext {
   readonly onOutdated: OutdatedPeerListener;
   /** Schedules the link's `flush` for the end of this tick. */
   scheduleFlush(link: PeerLink): void;
-  /** Schedules it within `lazyDelayMs`. */
+  /** Has `tickLazy` called every `lazyTickMs`, until it returns false. */
   scheduleLazyFlush(link: PeerLink): void;
 }
 
@@ -105,6 +105,8 @@ export class PeerLink implements SocketEvents {
   #staleMs = 0;
   #largestUnsentBytes = 0;
   #isFlushScheduled = false;
+  /** True if the unsent messages were waiting at the last call of `tickLazy`. */
+  #isOverdue = false;
   /** The link that this one is replacing. Output is held back until it has drained. */
   #predecessor: PeerLink | undefined;
 
@@ -185,6 +187,7 @@ export class PeerLink implements SocketEvents {
     const { bytes } = this.#writer;
     const isLazy = requestId > maxRequestId && bytes + body.length < maxLazyBytes;
     if (bytes === 0) {
+      this.#isOverdue = false;
       if (isLazy) this.#context.scheduleLazyFlush(this);
       this.#largestUnsentBytes = Math.min(this.#largestUnsentBytes, this.#unsentBytes());
     }
@@ -197,6 +200,14 @@ export class PeerLink implements SocketEvents {
     sent.messages += 1;
     if (!this.#writer.isFrameOpen) sent.frames += 1;
     this.#writer.write(kind, requestId, token, body);
+  }
+
+  /** Sends messages that have waited for a whole tick. Returns true if some remain for the next. */
+  tickLazy(): boolean {
+    if (this.#writer.bytes === 0) return false;
+    if (this.#isOverdue) this.#context.scheduleFlush(this);
+    this.#isOverdue = !this.#isOverdue;
+    return this.#isOverdue;
   }
 
   /** Lets the next message carry its own token. */

@@ -25,7 +25,7 @@ import { InboundLink, type InboundLinkDeps } from './inbound-link.ts';
 import {
   deadlineStepMs,
   keepaliveIntervalMs,
-  lazyDelayMs,
+  lazyTickMs,
   maxIdleMs,
   maxUnauthenticatedLinks,
   minLinkTimeoutMs,
@@ -135,7 +135,7 @@ export class PeerTransport implements Transport {
       scheduleFlush: (link) => this.#markDirty(link),
       scheduleLazyFlush: (link) => {
         this.#lazyLinks.add(link);
-        this.#lazyTimer ??= system.timers.after(lazyDelayMs, () => this.flushLazy());
+        this.#lazyTimer ??= system.timers.every(lazyTickMs, () => this.#flushOverdue());
       },
     };
     this.#diallerDeps = {
@@ -466,10 +466,17 @@ export class PeerTransport implements Transport {
   }
 
   flushLazy(): void {
-    this.#lazyTimer?.cancel();
-    this.#lazyTimer = undefined;
     for (const link of this.#lazyLinks) this.#markDirty(link);
     this.#lazyLinks.clear();
+  }
+
+  /** Sends the lazy messages that were waiting at the previous tick already. */
+  #flushOverdue(): void {
+    if (this.#lazyLinks.size === 0) {
+      this.#lazyTimer?.cancel();
+      this.#lazyTimer = undefined;
+    }
+    for (const link of this.#lazyLinks) if (!link.tickLazy()) this.#lazyLinks.delete(link);
   }
 
   #markDirty(link: PeerLink): void {

@@ -228,7 +228,7 @@ export class Consensus {
     const ids = this.#settled[member];
     if (ids === undefined) this.#settled[member] = [id];
     else ids.push(id);
-    this.#settleTimer ??= system.timers.after(settleDelayMs, this.#flushOverdue);
+    this.#settleTimer ??= system.timers.every(settleDelayMs, this.#flushOverdue);
   }
 
   readonly #flushOverdue = (): void => {
@@ -237,10 +237,7 @@ export class Consensus {
       if (this.#overdue[member]) this.#call(member, { op: 'settle' });
       else this.#overdue[member] = true;
     }
-    const { timers } = this.#deps.system;
-    this.#settleTimer = this.#overdue.includes(true)
-      ? timers.after(settleDelayMs, this.#flushOverdue)
-      : undefined;
+    if (!this.#overdue.includes(true)) this.flushSettled();
   };
 
   /** Also reports the direct commits that the sender may lack (rule: complete coordinator). */
@@ -299,9 +296,11 @@ export class Consensus {
   #scheduleSweep(): void {
     const topology = this.#topology;
     if (topology === undefined) return;
-    this.#sweepTimer ??= this.#deps.system.timers.after(sweepPeriodMs, () => {
-      this.#sweepTimer = undefined;
-      if (this.acceptor.held.size > 0) this.#scheduleSweep();
+    this.#sweepTimer ??= this.#deps.system.timers.every(sweepPeriodMs, () => {
+      if (this.acceptor.held.size === 0) {
+        this.#sweepTimer?.cancel();
+        this.#sweepTimer = undefined;
+      }
       this.#sweep(topology);
       this.#deps.acceptorStore.deleteObsolete();
     });

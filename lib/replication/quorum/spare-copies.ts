@@ -12,7 +12,7 @@ import type { PeerCallDeps } from './deps.ts';
 
 const expeditedMs = 1000;
 /** After a longer pause between writes, a copy would probably find no other message to join. */
-const maxPauseMs = 2 * lazyDelayMs;
+const maxPauseMs = lazyDelayMs;
 /** If the nearest owner is this far away, the other one may well answer first. */
 const farRoundTripMs = 10;
 
