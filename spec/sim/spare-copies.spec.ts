@@ -90,6 +90,26 @@ describe('the third copy of a write', () => {
     expect(await write(10)).to.equal(1);
   });
 
+  it('keeps waiting after it has overtaken the second copy by chance', async () => {
+    await start();
+    await write(2);
+    const [third, own] = [thirdOwner(), ring.at(coordinator)];
+    const second = ring.present.find((node) => node !== coordinator && node !== third) ?? 0;
+    let key = 0;
+    const coordinatorOf = async () =>
+      ((await ring.run(coordinator, 'DYN.RING', 'OWNERS', key)) as string[])[0];
+    while ((await coordinatorOf()) !== ring.at(third).host) key += 1;
+    ring.network.hold(own.host, ring.at(second).host);
+    const overtaken = ring.connect(coordinator).send('HSET', 'hash', 'overtaken', 1);
+    await ring.time.advance(1);
+    // This request and its reply carry the third copy and its acknowledgement.
+    const carrier = ring.connect(coordinator).send('SET', key, 1);
+    expect(await ring.time.run(overtaken)).to.equal(1);
+    ring.network.release(own.host, ring.at(second).host);
+    await ring.time.run(carrier);
+    expect(await write(10)).to.equal(10);
+  });
+
   it('is sent at once after WAIT on any node, for a while', async () => {
     await start();
     const connection = ring.connect((coordinator + 1) % 3);

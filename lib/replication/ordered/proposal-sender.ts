@@ -17,7 +17,7 @@ import { type CallResult, contestedMs, membersOf, roundFailure, toCallResult } f
 
 export interface SenderDeps {
   readonly self: number;
-  readonly system: Pick<System, 'timers'>;
+  readonly system: Pick<System, 'clock' | 'timers'>;
   /** True if a local log sync takes longer than a round trip to the nearest peer among `members`. */
   isSyncSlow(members: readonly number[]): boolean;
   readonly spareCopies: Pick<SpareCopies, 'choosePromptOwner' | 'expediteOwn'>;
@@ -36,6 +36,9 @@ export interface SenderListener {
 
 /** An owner's state, in ascending order. An owner that declined can still apply a chosen proposal. */
 const progress = { failed: 0, declined: 1, asked: 2, accepted: 3, applied: 4 } as const;
+
+/** The prompt follower counts as slow if the other one overtakes it after this long. */
+const slowPromptMs = 5;
 
 export class ProposalSender {
   /** See `Proposer.propose`. */
@@ -56,6 +59,7 @@ export class ProposalSender {
   #isDecisive = false;
   /** The follower that is expected to complete the majority. The other one is called lazily. */
   #prompt: number | undefined;
+  #promptedAtMs = 0;
 
   constructor(deps: SenderDeps, proposal: Proposal, sets: OwnerSets, listener: SenderListener) {
     this.#deps = deps;
@@ -93,10 +97,8 @@ export class ProposalSender {
 
   onAcceptResult(member: number, result: CallResult): void {
     const isSelf = member === this.#deps.self;
-    if (!isSelf && this.#prompt !== undefined && this.#phase === 'proposed') {
-      const isExpected = member === this.#prompt && result.status === 'ok';
-      if (!isExpected) this.#deps.spareCopies.expediteOwn();
-    }
+    if (!isSelf && this.#phase === 'proposed' && this.#hasPromptFailed(member, result))
+      this.#deps.spareCopies.expediteOwn();
     if (result.status !== 'ok') this.#onDeclined(member, result);
     else {
       this.#progress[member] = this.#isDecisive && !isSelf ? progress.applied : progress.accepted;
@@ -118,10 +120,19 @@ export class ProposalSender {
     this.#advance();
   }
 
+  /** A lazy copy that has found a frame at once may be answered first without anybody being slow. */
+  #hasPromptFailed(member: number, { status }: CallResult): boolean {
+    if (this.#prompt === undefined) return false;
+    if (status !== 'ok') return true;
+    const { clock } = this.#deps.system;
+    return member !== this.#prompt && clock.monotonicMs() - this.#promptedAtMs > slowPromptMs;
+  }
+
   #sendDecisive(): void {
     const members = this.#members;
     const request = { op: 'accept', isDecisive: true, proposal: this.#proposal } as const;
     const prompt = this.#prompt;
+    if (prompt !== undefined) this.#promptedAtMs = this.#deps.system.clock.monotonicMs();
     for (let at = 0; at < members.length; at += 1) {
       const member = members[at] as number;
       if (member !== this.#deps.self)
