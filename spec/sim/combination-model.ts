@@ -1,16 +1,16 @@
-/** A plain model of the five collection types, and random commands that act on it (combinations.ts). */
+/** A plain model of the types that have elements, and random commands that act on it (combinations.ts). */
 import { DoubleReply } from '../../lib/redis/resp/reply.ts';
 import type { SeededRandom } from './seeded-random.ts';
 import type { CommandArg } from './sim-connection.ts';
 
-export const collectionTypes = ['hash', 'set', 'zset', 'list', 'stream'] as const;
+export const collectionTypes = ['hash', 'set', 'zset', 'list', 'stream', 'string'] as const;
 export type CollectionType = (typeof collectionTypes)[number];
 export type Request = readonly CommandArg[];
 
 interface Item {
   /** A field, a member, a list item or a stream ID. */
   name: string;
-  /** A field's value, a score or the value in a stream entry. */
+  /** A field's value, a score, the value in a stream entry, or a whole string. */
   value: string;
   expireAtMs?: number;
 }
@@ -93,6 +93,16 @@ function store(model: Model, key: string, type: CollectionType, items: readonly 
 
 const itemsOf = (model: Model, key: string): Item[] => model.get(key)?.items ?? [];
 
+const stringOf = (model: Model, key: string): string => itemsOf(model, key)[0]?.value ?? '';
+
+/** Overwrites a part of a string, and returns its new length. */
+function patchString(model: Model, key: string, offset: number, text: string): number {
+  const old = stringOf(model, key).padEnd(offset, '\0');
+  const value = old.slice(0, offset) + text + old.slice(offset + text.length);
+  put(model, key, 'string', [{ name: '', value }]);
+  return value.length;
+}
+
 export class CommandGenerator {
   readonly #random: SeededRandom;
   readonly #keys: readonly string[];
@@ -140,6 +150,7 @@ export class CommandGenerator {
       zset: () => [named('ZREM'), ...this.#sortedSetChanges(key, count)],
       list: () => this.#listChanges(key, count, chosen[0] as string),
       stream: () => [named('XDEL'), ...this.#streamChanges(key, value, count)],
+      string: () => this.#stringChanges(key),
     };
     return random.pick(others[value.type]());
   }
@@ -156,6 +167,7 @@ export class CommandGenerator {
       words,
       apply: (model) => put(model, key, type, items),
     });
+    if (type === 'string') return this.#edit(key);
     if (type === 'set') {
       const members = chosen.map((name) => ({ name, value: '' }));
       return adding(['SADD', key, ...chosen], members);
@@ -169,6 +181,37 @@ export class CommandGenerator {
       return adding(['ZADD', key, ...members.flatMap(({ name, value }) => [value, name])], members);
     }
     return type === 'list' ? this.#push(key, chosen.length) : this.#append(key);
+  }
+
+  #edit(key: string): Command {
+    const text = this.#text();
+    const random = this.#random;
+    const offset = random.chance(0.3) ? undefined : random.below(random.pick([30, 200]));
+    return {
+      words: offset === undefined ? ['APPEND', key, text] : ['SETRANGE', key, offset, text],
+      apply: (model) => patchString(model, key, offset ?? stringOf(model, key).length, text),
+    };
+  }
+
+  #stringChanges(key: string): Command[] {
+    const [at, text] = [this.#random.below(200), this.#text()];
+    const setBit: Command = {
+      words: ['SETBIT', key, 8 * at + 7, 1],
+      apply: (model) => {
+        const byte = stringOf(model, key).charCodeAt(at) || 0;
+        patchString(model, key, at, String.fromCharCode(byte | 1));
+        return byte & 1;
+      },
+    };
+    const replace: Command = {
+      words: ['SET', key, text, 'GET'],
+      apply: (model) => {
+        const before = stringOf(model, key);
+        store(model, key, 'string', [{ name: '', value: text }]);
+        return before;
+      },
+    };
+    return [setBit, setBit, this.#edit(key), replace];
   }
 
   #push(key: string, count: number): Command {
@@ -291,8 +334,21 @@ export class CommandGenerator {
       words: ['XACK', key, 'group', '1-1', ...acknowledged],
       apply: (model) => groupOf(model).pending.splice(0, acknowledged.length).length,
     };
+    const deleteConsumer: Command = {
+      words: ['XGROUP', 'DELCONSUMER', key, 'group', 'reader'],
+      apply: (model) => groupOf(model).pending.splice(0).length,
+    };
+    const destroy: Command = {
+      words: ['XGROUP', 'DESTROY', key, 'group'],
+      apply: (model) => Number(Reflect.deleteProperty(streamOf(model), 'group')),
+    };
     const appends = [this.#append(key), this.#append(key)];
-    return [trim, ...appends, ...(group === undefined ? [create] : [read, acknowledge])];
+    const removal = this.#random.pick([deleteConsumer, destroy]);
+    return [
+      trim,
+      ...appends,
+      ...(group === undefined ? [create] : [read, read, acknowledge, removal]),
+    ];
   }
 
   /** Returns a command that creates a collection in bulk from an existing key. */
@@ -311,10 +367,12 @@ export class CommandGenerator {
     const copy = copying(['COPY', from, to, 'REPLACE'], 1);
     const stores = this.#stores(model, from, to);
     if (keepsSource) return random.pick([copy, ...stores]);
-    const { expireAtMs = 0 } = model.get(from) as Value;
+    const { expireAtMs = 0, type } = model.get(from) as Value;
     const restores = [
       ['RESTORE', to, expireAtMs, dumpPayload, 'ABSTTL', 'REPLACE'],
-      ['DYN.RESTORE', to, 0, dumpPayload, 'END', expireAtMs, 'REPLACE'],
+      ...(type === 'string'
+        ? []
+        : [['DYN.RESTORE', to, 0, dumpPayload, 'END', expireAtMs, 'REPLACE']]),
     ].map((words) => ({ ...copying(words, '+OK'), dumped: from }));
     return random.pick([copy, copying(['RENAME', from, to], '+OK'), ...restores, ...stores]);
   }
@@ -427,6 +485,15 @@ function contentQueries(key: string, { type, items, group }: Value): readonly Qu
         size('ZCARD'),
         { words: ['ZRANGE', key, 0, -1], expected: namesOf(byScore(items)) },
       ];
+    case 'string': {
+      const text = items[0]?.value ?? '';
+      return [
+        { words: ['GETRANGE', key, 3, 40], expected: text.slice(3, 41) },
+        { words: ['STRLEN', key], expected: text.length },
+        { words: ['GET', key], expected: text },
+        { words: ['MGET', key, key], expected: [text, text] },
+      ];
+    }
     case 'list':
       return [size('LLEN'), { words: ['LRANGE', key, 0, -1], expected: namesOf(items) }];
     case 'stream': {

@@ -6,7 +6,7 @@ import { type PlanKind, simulateSeed } from './kinds.ts';
 const forms = ['inline', 'rows', 'chunks'].flatMap((form) => [form, `${form} indexed`]);
 const bulkCommands = [
   ...['RENAME', 'COPY', 'RESTORE', 'DYN.RESTORE', 'SUNIONSTORE', 'ZUNIONSTORE', 'ZRANGESTORE'],
-  ...['SORT', 'HDEL', 'SREM', 'ZREM', 'ZREMRANGEBYRANK', 'LTRIM', 'XTRIM'],
+  ...['SORT', 'HDEL', 'SREM', 'ZREM', 'ZREMRANGEBYRANK', 'LTRIM', 'XTRIM', 'XGROUP'],
 ];
 const packed = ['hash', 'set', 'zset', 'list'].map((type) => `${type} packed`);
 const events = ['clean restarts', 'crashes', 'purges', 'evictions'];

@@ -74,6 +74,8 @@ function createRing(seed: number, nodes: number, random: SeededRandom): SimRing 
       minBulkRemoval: random.pick([2, 3, 100]),
       maxSyncPayloadBytes: random.pick([0, 10_000]),
       maxSyncStoreCost: random.pick([0, 1000]),
+      maxRewrittenBytes: random.pick([0, 20, 100]),
+      segmentBytesLog2: random.pick([2, 4, 8]),
     },
     directives: {
       partitions: '8',

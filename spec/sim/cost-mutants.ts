@@ -4,6 +4,42 @@ import type { Mutant } from './mutant-types.ts';
 
 export const costMutants: readonly Mutant[] = [
   {
+    name: 'segments-without-anchor',
+    why: 'edits that outlive their string are shown as a string',
+    spec: 'spec/sim/segments.spec.ts',
+    edits: [
+      {
+        file: 'lib/model/strings/segments.ts',
+        find: 'const anchor = source.get(name);',
+        replace: "const anchor = source.get(name) ?? '\\x01\\x0c';",
+      },
+    ],
+  },
+  {
+    name: 'one-generation-of-segments',
+    why: 'strings that were split concurrently share their segments',
+    spec: 'spec/sim/segments.spec.ts',
+    edits: [
+      {
+        file: 'lib/model/strings/segments.ts',
+        find: '.timestamp(dot.timestamp).u48(dot.actor)',
+        replace: '.timestamp(1).u48(1)',
+      },
+    ],
+  },
+  {
+    name: 'read-of-segments-overtaken',
+    why: 'a pipelined write overtakes the second step of a read',
+    spec: 'spec/sim/segments.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/frontend/node-coordinator.ts',
+        find: 'if (!isSingleNode()) return ring.read(db, key, options);',
+        replace: 'if (ring) return this.read(db, key, options);',
+      },
+    ],
+  },
+  {
     name: 'undeclared-key-unchecked',
     why: 'an incomplete coordinator opens an undeclared key at once',
     spec: 'spec/sim/undeclared-keys.spec.ts',

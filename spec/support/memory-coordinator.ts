@@ -90,6 +90,10 @@ export class MemoryCoordinator implements Coordinator {
     );
   }
 
+  readString(...args: Parameters<Coordinator['read']>): ReturnType<Coordinator['read']> {
+    return this.read(...args);
+  }
+
   readRecord(db: number, key: Buffer, options: ReadOptions = {}): MaybePromise<Record> {
     this.recordedOptions.push(options);
     const ownedKey = ownedCopy(key);

@@ -1,7 +1,8 @@
-/** The sizes from which commands write a collection as a base snapshot, or do so in time slices. */
+/** The sizes from which commands write a base snapshot or segments, or work in time slices. */
 import { defaultChunkBytes } from '../../model/collections/chunks.ts';
+import { defaultSegmentLimits, type SegmentLimits } from '../../model/strings/segments.ts';
 
-export interface BulkLimits {
+export interface BulkLimits extends SegmentLimits {
   /** A bulk write of more elements than this stores them in chunks instead of one record each. */
   readonly maxUnchunkedElements: number;
   readonly chunkBytes: number;
@@ -17,6 +18,7 @@ export interface BulkLimits {
 }
 
 export const defaultBulkLimits: BulkLimits = {
+  ...defaultSegmentLimits,
   maxUnchunkedElements: 1000,
   chunkBytes: defaultChunkBytes,
   minBulkRemoval: 10_000,

@@ -1,5 +1,6 @@
 /** Converts between a collection's elements and its RDB representation. */
 
+import { assert } from '../../base/assert.ts';
 import { encodeField, fieldExpiryOf, fieldValueOf } from '../../model/collections/hash-fields.ts';
 import { assignListPositions } from '../../model/collections/list-positions.ts';
 import type { Element } from '../../model/collections/pages/ordering.ts';
@@ -34,8 +35,13 @@ import {
   stripPrefix,
 } from '../stream/stream-format.ts';
 
+export function rdbTypeOf({ kind }: KeyElements): RdbCollection['type'] {
+  assert(kind !== 'string', 'a string in segments must be dumped as a whole');
+  return kind;
+}
+
 export function toRdbCollection(call: CommandContext, elements: KeyElements): RdbCollection {
-  const { kind } = elements;
+  const kind = rdbTypeOf(elements);
   if (kind === 'stream') {
     const stream = new Stream(elements);
     return {

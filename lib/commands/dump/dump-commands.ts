@@ -23,7 +23,7 @@ import {
   type Handler,
   wallMsOf,
 } from '../core/command.ts';
-import { collectionKindOf, lookUpAny, updateKey } from '../keyspace/access.ts';
+import { isCollection, lookUpWhole, updateKey } from '../keyspace/access.ts';
 import { firstArgumentKey } from '../metadata/command-metadata.ts';
 import { type KeyEvent, keyEvents } from '../notifications/notifier.ts';
 import {
@@ -58,10 +58,10 @@ function requireTransaction(call: CommandContext, key: Buffer): void {
 
 const dump: Handler = (call, args) => {
   const key = argument(args, 1);
-  return andThen(lookUpAny(call, key), (current) => {
+  return andThen(lookUpWhole(call, key), (current) => {
     if (current === undefined) return null;
-    if (collectionKindOf(current) !== undefined) requireTransaction(call, key);
-    const elements = call.txn && anyElementsOf(call, key);
+    if (isCollection(current)) requireTransaction(call, key);
+    const elements = isCollection(current) ? anyElementsOf(call, key) : undefined;
     if (elements === undefined) return encodeDump({ type: 'string', bytes: current.bytes });
     return encodeDump(toRdbCollection(call, elements), call.deps.health.heartbeat);
   });

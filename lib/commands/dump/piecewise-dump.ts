@@ -27,13 +27,13 @@ import {
 } from '../collections/snapshot-transfer.ts';
 import type { Command, CommandContext, Handler } from '../core/command.ts';
 import { finalCursor, parseTransferCursor } from '../core/value-transfers.ts';
-import { lookUpAny } from '../keyspace/access.ts';
+import { isCollection, lookUpWhole } from '../keyspace/access.ts';
 import { HashView } from '../keyspace/hash-view.ts';
 import { firstArgumentKey } from '../metadata/command-metadata.ts';
 import { argument, isKeyword } from '../protocol/arguments.ts';
 import { Stream, toStreamEntry } from '../stream/stream.ts';
 import { currentTransaction } from '../transactions/atomic-handler.ts';
-import { streamTrailer, toRdbCollection, toRdbElements } from './contents.ts';
+import { rdbTypeOf, streamTrailer, toRdbCollection, toRdbElements } from './contents.ts';
 import { transferHandler } from './transfer-handler.ts';
 
 /** Returned in place of a large value, so that looking at many keys pins none of them. */
@@ -41,7 +41,8 @@ const startCursor = 'start';
 
 /** Returns the bytes before the elements, and the transfer of the rest. */
 function startDump(call: CommandContext, elements: KeyElements): [Buffer, SnapshotTransfer] {
-  const { kind, size } = elements;
+  const { size } = elements;
+  const kind = rdbTypeOf(elements);
   const earliestMs = kind === 'hash' ? new HashView(call, elements).earliestExpiryMs : 0;
   const headerFor = (count: number): Buffer =>
     Buffer.from(writeCollectionHeader(new RdbWriter(), kind, count, earliestMs).finish());
@@ -76,10 +77,10 @@ const dump: Handler = (call, args) => {
   const [key, cursor] = [argument(args, 1), argument(args, 2)];
   const isStart = isKeyword(cursor, startCursor);
   if (!isStart && !isKeyword(cursor, finalCursor)) return nextPiece(call, key, cursor);
-  return andThen(lookUpAny(call, key), (current) => {
+  return andThen(lookUpWhole(call, key), (current) => {
     if (current === undefined) return null;
     const { expireAtMs } = current;
-    const elements = anyElementsOf(call, key);
+    const elements = isCollection(current) ? anyElementsOf(call, key) : undefined;
     if (elements && estimatedBytes(elements, elements.size) > 2 * pieceBytes)
       return isStart ? firstPiece(call, key, elements) : [startCursor, emptyBytes, expireAtMs];
     const value = elements

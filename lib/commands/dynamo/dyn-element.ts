@@ -32,7 +32,9 @@ interface ElementFormat {
   readonly toReply: (value: string, name: string) => Reply;
 }
 
-const formats: { readonly [kind in ElementKind]: ElementFormat } = {
+type CollectionKind = Exclude<ElementKind, 'string'>;
+
+const formats: { readonly [kind in CollectionKind]: ElementFormat } = {
   hash: { nameOf: mapKey, toReply: (value) => new Bulk(fieldValueOf(value)) },
   set: { nameOf: mapKey, toReply: (_, name) => new Bulk(name) },
   sortedSet: { nameOf: mapKey, toReply: scoreReply },
@@ -53,18 +55,19 @@ export function hasFieldOption(args: readonly Buffer[]): boolean {
   return args.length === 4 && isKeyword(args[2], 'field');
 }
 
-function kindOf(current: VisibleValue | undefined): ElementKind {
+function kindOf(current: VisibleValue | undefined): CollectionKind {
   if (current === undefined) throw new RedisError('ERR no such key');
   const kind = collectionKindOf(current);
-  if (kind !== undefined) return kind;
+  if (kind !== undefined && kind !== 'string') return kind;
   throw new RedisError('WRONGTYPE the key holds a string, which has no elements; omit FIELD');
 }
 
 export const getElement: Handler = atomicOnFirstKey((call, args) => {
   const key = argument(args, 1);
   return andThen(call.coordinator.read(call.session.db, key), (current) => {
-    const elements = elementsToRead(call, key, kindOf(current));
-    const { nameOf, toReply } = formats[elements.kind];
+    const kind = kindOf(current);
+    const elements = elementsToRead(call, key, kind);
+    const { nameOf, toReply } = formats[kind];
     const name = nameOf(argument(args, 3), elements);
     if (name === undefined) return [null, []];
     if (elements.kind === 'hash' && !new HashView(call, elements).has(name)) return [null, []];

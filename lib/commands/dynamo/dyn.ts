@@ -4,7 +4,7 @@
  * placement.
  */
 
-import { ownedCopy } from '../../base/bytes.ts';
+import { ownedCopy, pooledCopy } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
 import type { Record } from '../../model/causal/record.ts';
@@ -19,6 +19,7 @@ import type {
 import { collectionHasNoSiblingsMessage } from '../../replication/operations/update-core.ts';
 import { type Command, type CommandContext, type Handler, wallMsOf } from '../core/command.ts';
 import { isCollection } from '../keyspace/access.ts';
+import { isSegmented, readSegmented } from '../keyspace/segmented.ts';
 import { putVersioned } from '../keyspace/tracked.ts';
 import type { AccessPath } from '../metadata/command-metadata.ts';
 import { firstArgumentKey } from '../metadata/command-metadata.ts';
@@ -61,8 +62,9 @@ const dynGet: Handler = (call, args) => {
     strict: call.policy.strict,
     sloppy: call.policy.sloppy === 'read',
   };
+  const ownedKey = pooledCopy(key);
   return andThen(coordinator.readRecord(session.db, key, readOptions), (record) =>
-    record === undefined ? null : siblingsReply(call, record, seal),
+    record === undefined ? null : siblingsReply(call, ownedKey, record, seal),
   );
 };
 
@@ -73,12 +75,18 @@ function pathOfGet(args: readonly Buffer[]): AccessPath {
 
 function siblingsReply(
   call: CommandContext,
+  key: Buffer,
   record: Record,
   seal: (vv: VersionVector) => string,
-): Reply {
+): MaybePromise<Reply> {
   const live = liveSiblings(record, wallMsOf(call));
-  if (isCollection(live[0])) throw new RedisError(collectionHasNoSiblingsMessage);
-  return [seal(record.vv), live.map(({ bytes }) => bytes)];
+  const values = live.filter((sibling) => !isCollection(sibling)).map(({ bytes }) => bytes);
+  if (!isCollection(live[0])) return [seal(record.vv), values];
+  if (!isSegmented(live[0])) throw new RedisError(collectionHasNoSiblingsMessage);
+  return andThen(readSegmented(call, call.session.db, key), ({ before, vv }) => {
+    if (isCollection(before)) throw new RedisError(collectionHasNoSiblingsMessage);
+    return [seal(vv), before === undefined ? values : [before.bytes, ...values]];
+  });
 }
 
 /**

@@ -41,6 +41,8 @@ export function redisEncodingOf(elements: KeyElements, settings: Settings): stri
       return isRedis74({ settings }) && fitsOneNode(elements, settings) ? 'listpack' : 'quicklist';
     case 'stream':
       return 'stream';
+    case 'string':
+      return 'raw';
   }
 }
 

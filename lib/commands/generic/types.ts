@@ -10,6 +10,7 @@ const collectionTypes: { readonly [kind in ElementKind]: string } = {
   sortedSet: 'zset',
   list: 'list',
   stream: 'stream',
+  string: 'string',
 };
 
 export function typeNameOf(value: VisibleValue | undefined): string {

@@ -4,20 +4,21 @@
  * pays only two comparisons.
  */
 
-import { ownedCopy } from '../../base/bytes.ts';
+import { ownedCopy, pooledCopy } from '../../base/bytes.ts';
 import { RedisError, wrongType } from '../../base/errors.ts';
 import { andThen, isPromise, type MaybePromise } from '../../base/maybe-promise.ts';
 import { siblingKind } from '../../model/causal/record.ts';
 import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import { copyUpdate } from '../../replication/operations/borrowed.ts';
-import type { UpdateResult } from '../../replication/operations/coordinator.ts';
+import type { PlainReadOptions, UpdateResult } from '../../replication/operations/coordinator.ts';
 import { defaultPolicy } from '../../replication/operations/quorum-policy.ts';
 import { type ElementKind, elementKindOf } from '../../storage/engine/element-keys.ts';
 import type { CommandContext } from '../core/command.ts';
 import type { Statistics } from '../diagnostics/statistics.ts';
 import { eventsOfUpdate, type KeyEvent, keyEvents } from '../notifications/notifier.ts';
 import { notifyKeyChanged, notifyKeyMiss, recordWriteForWait } from './key-effects.ts';
+import { isSegmented, readSegmented } from './segmented.ts';
 import {
   type Deletion,
   previousValue,
@@ -37,25 +38,34 @@ export function lookUpString(
   key: Buffer,
   borrows = false,
 ): MaybePromise<VisibleValue | undefined> {
-  return andThen(lookUpAny(call, key, borrows), onlyString);
+  return andThen(lookUpWhole(call, key, borrows), requireString);
 }
 
-/** True if the key holds a collection, whose elements are stored as separate records. */
+/** Like `lookUpString`, but accepts a key of any type. */
+export function lookUpWhole(
+  call: CommandContext,
+  key: Buffer,
+  borrows = false,
+): MaybePromise<VisibleValue | undefined> {
+  return notifyIfMissing(call, key, countHitOrMiss(call.statistics, peekWhole(call, key, borrows)));
+}
+
+/** True if the value has elements, which are stored as separate records. They may be segments. */
 export function isCollection(current: VisibleValue | undefined): boolean {
   return current?.kind === siblingKind.collection;
 }
 
-/** Returns the collection's type, or undefined for a string or a missing key. */
+/** Returns the kind of the value's elements, or undefined for a whole string or a missing key. */
 export function collectionKindOf(current: VisibleValue | undefined): ElementKind | undefined {
   return isCollection(current) ? elementKindOf(current?.bytes[0]) : undefined;
 }
 
-function onlyString(current: VisibleValue | undefined): VisibleValue | undefined {
+export function requireString(current: VisibleValue | undefined): VisibleValue | undefined {
   if (isCollection(current)) throw new RedisError(wrongType);
   return current;
 }
 
-/** Like `lookUpString`, but accepts a key of any type. */
+/** Like `lookUpWhole`, but does not read the segments of a string. */
 export function lookUpAny(
   call: CommandContext,
   key: Buffer,
@@ -70,7 +80,7 @@ export function lookUpForWrite(
   key: Buffer,
   borrows = false,
 ): MaybePromise<VisibleValue | undefined> {
-  return andThen(peekKey(call, key, borrows), onlyString);
+  return andThen(peekWhole(call, key, borrows), requireString);
 }
 
 /** Reads a key of any type without updating statistics or publishing events. */
@@ -79,11 +89,48 @@ export function peekKey(
   key: Buffer,
   borrows = false,
 ): MaybePromise<VisibleValue | undefined> {
-  const { db, r } = call.session;
+  return call.coordinator.read(call.session.db, key, readOptionsOf(call, borrows));
+}
+
+/** Like `peekKey`, for a command that reads again if the result `isSegmented`. */
+export function peekString(
+  call: CommandContext,
+  key: Buffer,
+  borrows: boolean,
+): MaybePromise<VisibleValue | undefined> {
+  return call.coordinator.readString(call.session.db, key, readOptionsOf(call, borrows));
+}
+
+function readOptionsOf(call: CommandContext, borrows: boolean): PlainReadOptions | undefined {
+  const { r } = call.session;
   const { sloppy, strict } = call.policy;
   if (r !== undefined || strict !== undefined)
-    return call.coordinator.read(db, key, { r, strict, sloppy: sloppy === 'read', borrows });
-  return call.coordinator.read(db, key, borrows ? borrowing : undefined);
+    return { r, strict, sloppy: sloppy === 'read', borrows };
+  return borrows ? borrowing : undefined;
+}
+
+/** Like `peekKey`, but returns a string in segments as a whole. */
+export function peekWhole(
+  call: CommandContext,
+  key: Buffer,
+  borrows = false,
+): MaybePromise<VisibleValue | undefined> {
+  const found = peekString(call, key, borrows);
+  if (isPromise(found)) return joinWhenRead(call, pooledCopy(key), found);
+  return isSegmented(found) ? joinSegments(call, key) : found;
+}
+
+/** Separate from `peekWhole`, so that a cache hit allocates no closure. */
+function joinWhenRead(
+  call: CommandContext,
+  key: Buffer,
+  found: PromiseLike<VisibleValue | undefined>,
+): PromiseLike<VisibleValue | undefined> {
+  return found.then((value) => (isSegmented(value) ? joinSegments(call, key) : value));
+}
+
+function joinSegments(call: CommandContext, key: Buffer): MaybePromise<VisibleValue | undefined> {
+  return andThen(readSegmented(call, call.session.db, key), ({ before }) => before);
 }
 
 /**
@@ -95,7 +142,7 @@ export function readValue(
   key: Buffer,
   borrows = false,
 ): MaybePromise<VisibleValue | undefined> {
-  return andThen(readAny(call, key, borrows), onlyString);
+  return andThen(readAny(call, key, borrows), requireString);
 }
 
 /** Like `readValue`, but accepts a key of any type. */
@@ -105,7 +152,7 @@ export function readAny(
   borrows: boolean,
 ): MaybePromise<VisibleValue | undefined> {
   const { contexts } = call.session;
-  if (contexts === undefined) return lookUpAny(call, key, borrows);
+  if (contexts === undefined) return lookUpWhole(call, key, borrows);
   return notifyIfMissing(
     call,
     key,

@@ -18,6 +18,7 @@ import { type CommandContext, wallMsOf } from '../core/command.ts';
 import { eventsOfUpdate, type KeyEvent, keyEvents } from '../notifications/notifier.ts';
 import type { TrackedContexts } from '../session/tracked-contexts.ts';
 import { notifyKeyChanged, recordWriteForWait } from './key-effects.ts';
+import { isSegmented, readSegmented } from './segmented.ts';
 
 /** Deletes only the siblings that the context covers, as DYN.DEL does. Returns the new context. */
 export function removeCovered(
@@ -67,7 +68,12 @@ export function trackedRead(
     });
     return andThen(record, (found) => {
       contexts.set(target, found?.vv ?? emptyVersionVector);
-      return found && visibleSibling(found, wallMsOf(call));
+      const shown = found && visibleSibling(found, wallMsOf(call));
+      if (!isSegmented(shown)) return shown;
+      return andThen(readSegmented(call, db, target.key), ({ before, vv }) => {
+        contexts.set(target, vv);
+        return before;
+      });
     });
   });
 }

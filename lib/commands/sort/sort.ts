@@ -29,7 +29,7 @@ import {
   listTiebreakers,
   wallMsOf,
 } from '../core/command.ts';
-import { collectionKindOf, lookUpAny } from '../keyspace/access.ts';
+import { isCollection, lookUpAny, peekKey, peekWhole } from '../keyspace/access.ts';
 import { HashView } from '../keyspace/hash-view.ts';
 import { firstArgumentKey, targetKeys } from '../metadata/command-metadata.ts';
 import { listEvent } from '../notifications/notifier.ts';
@@ -119,7 +119,8 @@ type Page = readonly [from: number, count: number, isDescending: boolean];
 const readItems = keyOperation('sort-items', (call, key, page: Page | null) => {
   const visible = currentTransaction(call).once(() => lookUpAny(call, key));
   const elements = anyElementsOf(call, key);
-  if (visible !== undefined && elements === undefined) throw new RedisError(wrongType);
+  if (visible !== undefined && (elements?.kind ?? 'string') === 'string')
+    throw new RedisError(wrongType);
   if (page === null || (elements?.kind !== 'list' && elements?.kind !== 'sortedSet'))
     return [itemsOf(call, elements), false] as const;
   const { order, itemOf } = orderedTypes[elements.kind];
@@ -274,10 +275,10 @@ function valueAt(call: CommandContext, pattern: Pattern, element: string): strin
 
 const readValue = keyOperation('sort-value', (call, key, field: string | null) => {
   const txn = currentTransaction(call);
-  const visible = txn.once(() => txn.coordinator.read(call.session.db, key, { borrows: true }));
+  const visible = txn.once(() => (field === null ? peekWhole : peekKey)(call, key, true));
   countKeyLookup(call, key, visible !== undefined);
   if (visible === undefined) return null;
-  if (field === null) return collectionKindOf(visible) === undefined ? mapKey(visible.bytes) : null;
+  if (field === null) return isCollection(visible) ? null : mapKey(visible.bytes);
   const fields = anyElementsOf(call, key);
   return (fields?.kind === 'hash' ? new HashView(call, fields).get(field) : undefined) ?? null;
 });

@@ -3,14 +3,10 @@
 import { maxValueOf } from '../../base/arrays.ts';
 import { emptyBytes, pooledCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
-import { maxRingStringBytes } from '../../model/strings/apply-update.ts';
 import { numberIfExact, parseInt64 } from '../../model/strings/integers.ts';
-import type { VisibleValue } from '../../model/strings/update.ts';
+import type { StringView } from '../../model/strings/segments.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
-import type { UpdateResult } from '../../replication/operations/coordinator.ts';
 import type { Command, CommandContext, Handler } from '../core/command.ts';
-import { lookUpForWrite, lookUpString, updateKey } from '../keyspace/access.ts';
 import { firstArgumentKey } from '../metadata/command-metadata.ts';
 import type { KeyEvent } from '../notifications/notifier.ts';
 import {
@@ -28,6 +24,13 @@ import {
 } from './bit-fields.ts';
 import { invalidBitOffsetError, parseBitOffset } from './bit-offsets.ts';
 import { stringEdit } from './string-edits.ts';
+import {
+  editString,
+  type RangeRead,
+  rangeReader,
+  readRanges,
+  viewForEdit,
+} from './string-ranges.ts';
 
 const invalidTypeError =
   'ERR Invalid bitfield type. Use something like i16 u8. ' +
@@ -97,9 +100,15 @@ function parseFieldOffset(call: CommandContext, text: Buffer, { bits }: BitField
 
 const bitfield: Handler = (call, args) => {
   const operations = parseOperations(call, args);
-  const onlyReads = operations.every(({ kind }) => kind === 'get');
-  return (onlyReads ? readFields : updateFields)(call, argument(args, 1), operations);
+  const key = argument(args, 1);
+  return operations.every(isRead)
+    ? readRanges(call, key, fieldReader(operations))
+    : updateFields(call, key, operations);
 };
+
+function isRead({ kind }: Operation): boolean {
+  return kind === 'get';
+}
 
 const oneBit: BitFieldType = { isSigned: false, bits: 1 };
 
@@ -114,16 +123,20 @@ export function setBitInTransaction(
   return updateFields(call, key, [set])[0] ?? null;
 }
 
-function readFields(
-  call: CommandContext,
-  key: Buffer,
-  operations: readonly Operation[],
-): MaybePromise<Reply> {
-  return andThen(lookUpString(call, key, true), (stored) =>
-    operations.map(({ offset, type }) =>
-      numberIfExact(readBitField(stored?.bytes ?? emptyBytes, offset, type)),
-    ),
-  );
+function fieldReader(operations: readonly Operation[]): RangeRead {
+  return (value) =>
+    operations.map((operation) =>
+      numberIfExact(
+        readBitField(bytesOfField(value, operation), operation.offset % 8, operation.type),
+      ),
+    );
+}
+
+/** Returns the bytes that hold the field, as far as the string reaches. They may be borrowed. */
+function bytesOfField(value: StringView | undefined, { offset, type }: Operation): Buffer {
+  const from = Math.floor(offset / 8);
+  const to = Math.min(Math.ceil((offset + type.bits) / 8), value?.length ?? 0);
+  return value !== undefined && from < to ? value.read(from, to) : emptyBytes;
 }
 
 /**
@@ -135,32 +148,29 @@ function updateFields(
   key: Buffer,
   operations: readonly Operation[],
 ): readonly Reply[] {
-  let bytes = (lookUpForWrite(call, key, true) as VisibleValue | undefined)?.bytes ?? emptyBytes;
+  let value = viewForEdit(call, key);
   let events: readonly KeyEvent[] = [setbitEvent];
-  const write = (offset: number, part: Buffer, eventsToEmit: readonly KeyEvent[]): void => {
-    const change = { kind: 'set-range', offset, bytes: part } as const;
-    const result = updateKey(call, key, change, call.session.db, eventsToEmit) as UpdateResult;
-    bytes = result.after?.bytes ?? bytes;
+  const write = (offset: number, bytes: Buffer, eventsToEmit: readonly KeyEvent[]): void => {
+    void editString(call, key, { kind: 'set-range', offset, bytes }, eventsToEmit);
+    value = undefined;
   };
   const length = maxValueOf(operations, ({ kind, offset, type }) =>
     kind === 'get' ? 0 : Math.ceil((offset + type.bits) / 8),
   );
-  const grows = length > bytes.length;
-  if (grows && call.deps.cluster.isMultiNode && length > maxRingStringBytes) {
-    throw new RedisError(invalidBitOffsetError);
-  }
+  const grows = length > (value?.length ?? 0);
   if (grows) write(length - 1, zeroByte, []);
   return operations.map((operation): Reply => {
     const { kind, type, offset } = operation;
-    const old = readBitField(bytes, offset, type);
+    value ??= viewForEdit(call, key);
+    const bytes = bytesOfField(value, operation);
+    const old = readBitField(bytes, offset % 8, type);
     if (kind === 'get') return numberIfExact(old);
     const next = newFieldValue(operation, old);
     if (next === undefined) return null;
     if (grows || next !== old) {
-      const start = Math.floor(offset / 8);
-      const part = pooledCopy(bytes, start, Math.ceil((offset + type.bits) / 8));
+      const part = pooledCopy(bytes);
       writeBitField(part, offset % 8, type.bits, next);
-      write(start, part, events);
+      write(Math.floor(offset / 8), part, events);
       events = [];
     }
     return numberIfExact(kind === 'incrby' ? next : old);
@@ -176,12 +186,12 @@ function newFieldValue(
   return applyOverflowMode(kind === 'incrby' ? old + value : operand, type, overflow);
 }
 
-const bitfieldRo: Handler = (call, args) => {
+const bitfieldRo = rangeReader((call, args) => {
   const operations = parseOperations(call, args);
-  const isReading = operations.every(({ kind }) => kind === 'get');
-  if (!isReading) throw new RedisError('ERR BITFIELD_RO only supports the GET subcommand');
-  return readFields(call, argument(args, 1), operations);
-};
+  if (!operations.every(isRead))
+    throw new RedisError('ERR BITFIELD_RO only supports the GET subcommand');
+  return fieldReader(operations);
+});
 
 const onKey = { group: 'bitmap', keys: firstArgumentKey, overlaps: true } as const;
 

@@ -4,9 +4,10 @@
  */
 
 import { RedisError, syntaxError } from '../../base/errors.ts';
-import { andThen, mapResult } from '../../base/maybe-promise.ts';
+import { mapResult } from '../../base/maybe-promise.ts';
+import { viewOfBytes } from '../../model/strings/segments.ts';
 import type { Command, Handler } from '../core/command.ts';
-import { lookUpString, updateKey } from '../keyspace/access.ts';
+import { updateKey } from '../keyspace/access.ts';
 import { firstArgumentKey } from '../metadata/command-metadata.ts';
 import {
   argument,
@@ -19,6 +20,7 @@ import { parseBitOffset } from './bit-offsets.ts';
 import { bitAt, countBits, findBit } from './bit-ranges.ts';
 import { bitopCommands } from './bitop.ts';
 import { singleUpdateEdit } from './string-edits.ts';
+import { rangeReader } from './string-ranges.ts';
 
 const invalidBitError = 'ERR bit is not an integer or out of range';
 
@@ -28,16 +30,14 @@ const setbit: Handler = (call, args) => {
   if (call.txn !== undefined) return setBitInTransaction(call, argument(args, 1), offset, bit);
   const change = { kind: 'set-bit', offset, bit } as const;
   return mapResult(updateKey(call, argument(args, 1), change), ({ before }) =>
-    before === undefined ? 0 : bitAt(before.bytes, offset),
+    before === undefined ? 0 : bitAt(viewOfBytes(before.bytes), offset),
   );
 };
 
-const getbit: Handler = (call, args) => {
+const getbit = rangeReader((call, args) => {
   const offset = parseBitOffset(call, argument(args, 2));
-  return andThen(lookUpString(call, argument(args, 1), true), (stored) =>
-    stored === undefined ? 0 : bitAt(stored.bytes, offset),
-  );
-};
+  return (value) => (value === undefined ? 0 : bitAt(value, offset));
+});
 
 /** The arguments `start end [BYTE | BIT]`. Negative indexes count from the end. */
 interface Range {
@@ -58,28 +58,25 @@ function isInBits(unit: Buffer | undefined): boolean {
 }
 
 /** Resolves a range to its first and last bit offset. The range is empty if last < first. */
-function resolveRange(range: Range, bytes: Buffer): readonly [first: number, last: number] {
+function resolveRange(range: Range, length: number): readonly [first: number, last: number] {
   const unitBits = range.inBits ? 1 : 8;
-  const total = (bytes.length * 8) / unitBits;
+  const total = (length * 8) / unitBits;
   const resolveIndex = (index: number): number => Math.max(index < 0 ? total + index : index, 0);
   const last = Math.min(resolveIndex(range.last ?? -1), total - 1);
   return [resolveIndex(range.first) * unitBits, (last + 1) * unitBits - 1];
 }
 
-const bitcount: Handler = (call, args) => {
+const bitcount = rangeReader((_, args) => {
   if (args.length === 3 || args.length > 5) throw new RedisError(syntaxError);
   const [first = 0, last] = args.slice(2, 4).map(parseIndex);
   const range = { first, last, inBits: isInBits(args[4]) };
   // Compare negative indexes before clamping, which could map both to the start of the string.
   const empty = first < 0 && last !== undefined && last < 0 && first > last;
-  return andThen(lookUpString(call, argument(args, 1), true), (stored) =>
-    stored === undefined || empty
-      ? 0
-      : countBits(stored.bytes, ...resolveRange(range, stored.bytes)),
-  );
-};
+  return (value) =>
+    value === undefined || empty ? 0 : countBits(value, ...resolveRange(range, value.length));
+});
 
-const bitpos: Handler = (call, args) => {
+const bitpos = rangeReader((_, args) => {
   const bit = parseClampedInteger(argument(args, 2));
   if (bit !== 0 && bit !== 1) throw new RedisError('ERR The bit argument must be 1 or 0.');
   if (args.length > 6) throw new RedisError(syntaxError);
@@ -87,16 +84,16 @@ const bitpos: Handler = (call, args) => {
   const first = parseIndex(args[3]) ?? 0;
   const inBits = isInBits(args[5]);
   const range = { first, last: parseIndex(args[4]), inBits };
-  return andThen(lookUpString(call, argument(args, 1), true), (stored) => {
-    if (stored === undefined) return bit === 0 ? 0 : -1;
-    const [first, last] = resolveRange(range, stored.bytes);
+  return (value) => {
+    if (value === undefined) return bit === 0 ? 0 : -1;
+    const [first, last] = resolveRange(range, value.length);
     if (first > last) return -1;
-    const found = findBit(stored.bytes, bit, first, last);
+    const found = findBit(value, bit, first, last);
     // Without an explicit end, the string is treated as padded with zeros.
     const padded = found < 0 && bit === 0 && range.last === undefined;
-    return padded ? stored.bytes.length * 8 : found;
-  });
-};
+    return padded ? value.length * 8 : found;
+  };
+});
 
 const onKey = { group: 'bitmap', keys: firstArgumentKey, overlaps: true } as const;
 

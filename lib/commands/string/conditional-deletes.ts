@@ -9,7 +9,7 @@ import {
   isCollection,
   lookUpForWrite,
   lookUpString,
-  peekKey,
+  peekWhole,
 } from '../keyspace/access.ts';
 import { firstArgumentKey } from '../metadata/command-metadata.ts';
 import { argument, isKeyword } from '../protocol/arguments.ts';
@@ -22,7 +22,7 @@ function deleteIf(call: CommandContext, key: Buffer, isDue: boolean): MaybePromi
 
 const delexIf = atomicOnFirstKey((call, args) => {
   const key = argument(args, 1);
-  return andThen(peekKey(call, key), (current) => {
+  return andThen(peekWhole(call, key), (current) => {
     if (current === undefined) return 0;
     if (isCollection(current))
       throw new RedisError('ERR Key should be of string type if conditions are specified');

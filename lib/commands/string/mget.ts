@@ -28,6 +28,7 @@ const sliceGrowth = 8;
 type ReadKey = (key: Buffer, index: number) => MaybePromise<VisibleValue | undefined>;
 
 const getKeys: MultiKeyRead = {
+  needsBytes: true,
   handler: (call, args) => {
     const keys = args.slice(1);
     const isSliced = args.length > largeRequestArguments;

@@ -2,12 +2,11 @@
 
 import { emptyBytes, pooledCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { andThen, mapResult } from '../../base/maybe-promise.ts';
-import type { VisibleValue } from '../../model/strings/update.ts';
+import { andThen } from '../../base/maybe-promise.ts';
+import type { StringView } from '../../model/strings/segments.ts';
 import { MapReply, type Reply } from '../../redis/resp/reply.ts';
-import type { UpdateResult } from '../../replication/operations/coordinator.ts';
 import type { Command, Handler } from '../core/command.ts';
-import { isCollection, lookUpAny, lookUpString, updateKey } from '../keyspace/access.ts';
+import { isCollection, lookUpWhole } from '../keyspace/access.ts';
 import { readEach } from '../keyspace/fan-out.ts';
 import { firstArgumentKey, firstTwoArgumentKeys } from '../metadata/command-metadata.ts';
 import {
@@ -19,45 +18,37 @@ import {
 import { isolatedRead } from '../transactions/multi-key.ts';
 import { lcsTableBytes, longestCommonSubsequence } from './lcs.ts';
 import { singleUpdateEdit } from './string-edits.ts';
+import { editString, type RangeRead, rangeReader } from './string-ranges.ts';
 
 const append: Handler = (call, args) =>
-  mapResult(
-    updateKey(call, argument(args, 1), { kind: 'append', bytes: argument(args, 2) }),
-    lengthAfter,
-  );
+  editString(call, argument(args, 1), { kind: 'append', bytes: argument(args, 2) });
 
 const setrange: Handler = (call, args) => {
   const offset = parseClampedInteger(argument(args, 2));
   if (offset < 0) throw new RedisError('ERR offset is out of range');
-  const change = { kind: 'set-range', offset, bytes: argument(args, 3) } as const;
-  return mapResult(updateKey(call, argument(args, 1), change), lengthAfter);
+  return editString(call, argument(args, 1), {
+    kind: 'set-range',
+    offset,
+    bytes: argument(args, 3),
+  });
 };
 
-function lengthAfter(result: UpdateResult): Reply {
-  return lengthOf(result.after);
-}
-
-function lengthOf(stored: VisibleValue | undefined): number {
-  return stored === undefined ? 0 : stored.bytes.length;
-}
-
-const strlen: Handler = (call, args) =>
-  andThen(lookUpString(call, argument(args, 1), true), lengthOf);
+const lengthOf: RangeRead = (value) => value?.length ?? 0;
+const strlen = rangeReader(() => lengthOf);
 
 /** GETRANGE and SUBSTR. Both indexes are inclusive, and negative indexes count from the end. */
-const getrange: Handler = (call, args) => {
+const getrange = rangeReader((_, args) => {
   const first = parseClampedInteger(argument(args, 2));
   const last = parseClampedInteger(argument(args, 3));
-  return andThen(lookUpString(call, argument(args, 1), true), (stored) =>
-    stored === undefined ? emptyBytes : pooledCopy(slice(stored.bytes, first, last)),
-  );
-};
+  return (value) => (value === undefined ? emptyBytes : pooledCopy(slice(value, first, last)));
+});
 
-function slice(bytes: Buffer, first: number, last: number): Buffer {
+function slice(value: StringView, first: number, last: number): Buffer {
   if (first < 0 && last < 0 && first > last) return emptyBytes;
-  const start = Math.max(first < 0 ? bytes.length + first : first, 0);
-  const end = Math.max(last < 0 ? bytes.length + last : last, 0);
-  return bytes.subarray(start, end + 1);
+  const { length } = value;
+  const start = Math.max(first < 0 ? length + first : first, 0);
+  const end = Math.min(Math.max(last < 0 ? length + last : last, 0) + 1, length);
+  return start < end ? value.read(start, end) : emptyBytes;
 }
 
 interface LcsOptions {
@@ -71,7 +62,7 @@ const lcs: Handler = (call, args) => {
   const options = parseLcsOptions(args);
   const maxTableBytes = call.deps.settings.number('proto-max-bulk-len');
   return andThen(
-    readEach(call, args.slice(1, 3), (key) => lookUpAny(call, key)),
+    readEach(call, args.slice(1, 3), (key) => lookUpWhole(call, key)),
     ([a, b]) => {
       if (isCollection(a) || isCollection(b)) {
         throw new RedisError('ERR The specified keys must contain string values');

@@ -27,6 +27,7 @@ import { RemoteBatch } from '../forwarding/forwarded-batch.ts';
 import { countLookup } from '../keyspace/access.ts';
 import { writeEach } from '../keyspace/fan-out.ts';
 import { recordWriteForWait } from '../keyspace/key-effects.ts';
+import { isSegmented } from '../keyspace/segmented.ts';
 import { argument, retainArguments } from '../protocol/arguments.ts';
 import {
   atomicHandler,
@@ -58,6 +59,8 @@ export interface MultiKeyWrite {
 export interface MultiKeyRead {
   /** Reads the keys, either within a transaction or one by one. */
   readonly handler: Handler;
+  /** True if the reply contains the values, so that strings in segments need a transaction. */
+  readonly needsBytes?: boolean;
   toReply(call: CommandContext, values: KeyValues, keys: readonly Buffer[]): MaybePromise<Reply>;
 }
 
@@ -193,6 +196,7 @@ export function readAtomically(
   const toReply = (result: AtomicReadResult): MaybePromise<Reply> => {
     if (typeof result === 'string')
       return isStrictCall(call) ? readLocked(call, args, read) : read.handler(call, args);
+    if (read.needsBytes === true && result.some(isSegmented)) return readLocked(call, args, read);
     for (let at = 0; at < keys.length; at += 1) countLookup(call, argument(keys, at), result[at]);
     return read.toReply(call, result, keys);
   };

@@ -23,7 +23,7 @@ export interface ApplyLimits {
 }
 
 /**
- * Maximum size to which a string may grow in a multi-node ring. Without this limit, a short request
+ * Maximum size to which a whole string may grow in a multi-node ring. Without this limit, a short request
  * could create a string large enough to stall all its owners until their peers consider them down.
  */
 export const maxRingStringBytes: number = 64 * 1024 * 1024;
@@ -43,7 +43,8 @@ const none: UpdateEffect = { kind: 'none' };
 const remove: UpdateEffect = { kind: 'delete' };
 const zeroText = Buffer.from('0');
 
-const tooLong = error('ERR string exceeds maximum allowed size (proto-max-bulk-len)');
+export const stringTooLongMessage = 'ERR string exceeds maximum allowed size (proto-max-bulk-len)';
+const tooLong = error(stringTooLongMessage);
 const badBitOffset = error('ERR bit offset is not an integer or out of range');
 const notIntegerError = error(notAnInteger);
 const overflow = error('ERR increment or decrement would overflow');

@@ -5,12 +5,12 @@
 
 import { pooledCopy } from '../../base/bytes.ts';
 import type { Deferred, MaybePromise } from '../../base/maybe-promise.ts';
-import { andThen } from '../../base/maybe-promise.ts';
+import { andThen, isPromise, noop } from '../../base/maybe-promise.ts';
 import type { Timers } from '../../base/runtime/interfaces.ts';
-import type { Record } from '../../model/causal/record.ts';
+import { type Record, siblingKind } from '../../model/causal/record.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 import type { Update, VisibleValue } from '../../model/strings/update.ts';
-import type { Element } from '../../storage/engine/element-keys.ts';
+import { type Element, elementKinds } from '../../storage/engine/element-keys.ts';
 import type { KeyLocator } from '../../storage/records/record-key.ts';
 import type { LockTable } from '../locks/lock-table.ts';
 import { keyLockId } from '../locks/lock-table.ts';
@@ -39,11 +39,18 @@ import { defaultPolicy } from '../operations/quorum-policy.ts';
 import type { KeyWrite } from '../pipeline/requests/key-request.ts';
 import { KeyRequest } from '../pipeline/requests/key-request.ts';
 import type { RequestOrigin } from '../pipeline/requests/write-request.ts';
+import type { SingleNodeReader } from './single-node-reader.ts';
+
+const presumedSegments: VisibleValue = {
+  bytes: Buffer.of(elementKinds.string),
+  expireAtMs: 0,
+  kind: siblingKind.collection,
+};
 
 export interface NodeCoordinatorDeps {
   readonly locator: KeyLocator;
   readonly locks: LockTable;
-  readonly singleNode: KeyspaceReader;
+  readonly singleNode: KeyspaceReader & Pick<SingleNodeReader, 'isKnownWhole' | 'readWhole'>;
   readonly ring: KeyspaceReader & GroupReader;
   isSingleNode(): boolean;
   submit(request: KeyRequest): MaybePromise<UpdateResult>;
@@ -94,6 +101,21 @@ export class NodeCoordinator implements Coordinator, MultiKeyAccess {
       : this.#reader().read(db, key, options);
   }
 
+  /** In a ring, a connection's writes wait for its earlier reads, so there is no need to presume. */
+  readString(
+    db: number,
+    key: Buffer,
+    options?: PlainReadOptions,
+  ): MaybePromise<VisibleValue | undefined> {
+    const { isSingleNode, locks, ring, singleNode } = this.#deps;
+    if (!isSingleNode()) return ring.read(db, key, options);
+    if (!locks.isEmpty && this.#lockToAwait(key) !== undefined) return presumedSegments;
+    const value = singleNode.read(db, key, options);
+    if (!isPromise(value) || singleNode.isKnownWhole(db, key)) return value;
+    value.then(noop, noop);
+    return presumedSegments;
+  }
+
   /** Separate from `read`, so that an uncontended read allocates no closure. */
   #readAfterWrites(
     db: number,
@@ -138,9 +160,9 @@ export class NodeCoordinator implements Coordinator, MultiKeyAccess {
   }
 
   openSnapshot(db: number, keys: readonly Buffer[], timers: Timers): MaybePromise<KeySnapshot> {
-    const { locator, locks } = this.#deps;
+    const { locator, locks, singleNode } = this.#deps;
     const snapshot = new LockedSnapshot(
-      { locator, locks, timers, read: (key) => this.#reader().read(db, key) },
+      { locator, locks, timers, read: (key) => singleNode.readWhole(db, key) },
       keys,
     );
     locks.acquire(snapshot);
@@ -161,13 +183,19 @@ export class NodeCoordinator implements Coordinator, MultiKeyAccess {
   }
 
   #afterWrites<T>(key: Buffer, read: (key: Buffer) => MaybePromise<T>): MaybePromise<T> {
+    const lockId = this.#lockToAwait(key);
+    if (lockId === undefined) return read(key);
+    const owned = pooledCopy(key);
+    return this.#deps.locks.inTurn([lockId], () => read(owned));
+  }
+
+  /** Returns the key's lock if a write may hold it or be waiting for it. */
+  #lockToAwait(key: Buffer): number | undefined {
     const { locator, locks } = this.#deps;
     const lockId = keyLockId(locator.hashOf(key));
     const holder = locks.holderOf(lockId);
-    if (holder === undefined) return read(key);
-    if (holder instanceof LockedSnapshot && !locks.lastWaiterFor(lockId)) return read(key);
-    const owned = pooledCopy(key);
-    return locks.inTurn([lockId], () => read(owned));
+    if (holder === undefined) return undefined;
+    return holder instanceof LockedSnapshot && !locks.lastWaiterFor(lockId) ? undefined : lockId;
   }
 
   #afterAllWrites<T>(start: () => MaybePromise<T>): MaybePromise<T> {

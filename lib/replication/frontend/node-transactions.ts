@@ -103,7 +103,7 @@ export function createSingleNodeBackend(
     outside,
     locator,
     limits: () => settings().limits,
-    mayPack: () => ring.allSupport('version-0.4'),
+    mayUseNewForms: () => ring.allSupport('version-0.4'),
     counterContext: () => singleNodeCounters,
     issueFlushTimestamp: () => replica.dotSource.clock.tick(system.clock.wallMs()),
   };
@@ -119,7 +119,7 @@ export function createRingBackend(
     outside,
     locator,
     limits: () => settings().limits,
-    mayPack: () => ring.allSupport('version-0.4'),
+    mayUseNewForms: () => ring.allSupport('version-0.4'),
     counterContext: watchCounterContexts(ring, leadership, system.clock),
     // The timestamp must be above every member's, and above any write that was read.
     issueFlushTimestamp: (txn, dbs, read) => {

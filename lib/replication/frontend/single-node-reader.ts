@@ -1,14 +1,19 @@
 /** Reads on a single-node ring, where N = R = W = 1. */
 
-import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
-import type { Record } from '../../model/causal/record.ts';
+import { notLoaded } from '../../base/errors.ts';
+import { andThen, type MaybePromise, noop } from '../../base/maybe-promise.ts';
+import { type Record, siblingKind } from '../../model/causal/record.ts';
 import { partitionOf } from '../../model/ring/slots.ts';
+import { findGeneration, SegmentReader } from '../../model/strings/segments.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
-import type { Element } from '../../storage/engine/element-keys.ts';
+import { type Element, elementKinds } from '../../storage/engine/element-keys.ts';
 import { expiringKeysCounter, liveKeysCounter } from '../../storage/records/counters.ts';
-import type { KeyLocator } from '../../storage/records/record-key.ts';
+import { storedCollectionKind } from '../../storage/records/meta-row.ts';
+import type { KeyLocator, RecordKey } from '../../storage/records/record-key.ts';
+import type { RecordStore } from '../../storage/replica/record-store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { KeyScanner } from '../../storage/replica/scanner.ts';
+import type { OpenStagedRecord, StagedRecord } from '../../storage/replica/staged-record.ts';
 import type {
   DatabaseCounts,
   KeyExplanation,
@@ -20,6 +25,7 @@ import type {
 import type { OperationCounts } from '../operations/operation-counts.ts';
 import type { Quorum } from '../operations/quorum-policy.ts';
 import { readReplicaVersion } from '../operations/replica-version.ts';
+import { damagedStringError } from '../transactions/segmented-strings.ts';
 
 export interface SingleNodeReaderOptions {
   readonly nodeName: () => string;
@@ -27,6 +33,9 @@ export interface SingleNodeReaderOptions {
   readonly layout: () => number;
   readonly quorum: (db: number) => Quorum;
   readonly partitions: number;
+  readonly records: Pick<RecordStore, 'load'>;
+  /** The time against which expiry is checked. */
+  readonly nowMs: () => number;
   readonly locator: KeyLocator;
   /** A keyed hash for record versions; see `ReplicationComponents`. */
   readonly mac: (bytes: Buffer) => Buffer;
@@ -72,6 +81,41 @@ export class SingleNodeReader implements KeyspaceReader {
     const row = this.#replica.cached(this.#locator.hashOf(key), db, key);
     if (row !== undefined) return this.#replica.valueReader.visibleIn(db, row, options?.borrows);
     return this.#replica.readVisible(this.#locator.locate(db, key));
+  }
+
+  /** True if the key's record is in memory, and is not that of a string in segments. */
+  isKnownWhole(db: number, key: Buffer): boolean {
+    const row = this.#replica.peek(this.#locator.locate(db, key));
+    if (row === undefined) return false;
+    return row.length === 0 || storedCollectionKind(row) !== elementKinds.string;
+  }
+
+  /** Like `read`, but joins the segments of a string. The caller must hold the key's lock. */
+  readWhole(db: number, key: Buffer): MaybePromise<VisibleValue | undefined> {
+    return andThen(this.read(db, key), (value) =>
+      value?.kind === siblingKind.collection && value.bytes[0] === elementKinds.string
+        ? this.#joinSegments(this.#locator.locate(db, key), value.expireAtMs)
+        : value,
+    );
+  }
+
+  async #joinSegments(recordKey: RecordKey, expireAtMs: number): Promise<VisibleValue | undefined> {
+    const { readable, records, nowMs } = this.#options;
+    await readable();
+    const join = (open: OpenStagedRecord): VisibleValue | undefined => {
+      const { collection } = open(recordKey) as StagedRecord;
+      if (collection.corruptRows.length > 0) throw damagedStringError();
+      const elements = collection.of(elementKinds.string);
+      const generation = findGeneration(elements);
+      const segments = generation && new SegmentReader(elements, generation, noop);
+      return segments && { bytes: segments.read(0, segments.length), expireAtMs };
+    };
+    try {
+      return await records.load([recordKey], nowMs(), join);
+    } catch (error) {
+      if (error !== notLoaded) throw error;
+      return this.#joinSegments(recordKey, expireAtMs);
+    }
   }
 
   readRecord(db: number, key: Buffer): MaybePromise<Record | undefined> {

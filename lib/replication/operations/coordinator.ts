@@ -53,12 +53,13 @@ export interface UpdateResult {
   readonly applied: boolean;
   /**
    * The value before the update. Undefined where no command needs it: for `append`, `set-range`,
-   * the increments, and an unconditional `set` that does not return the old value.
+   * the increments, and a `set` that does not return the old value. The bytes are omitted for an
+   * update that accepts any type.
    */
   readonly before: VisibleValue | undefined;
   /**
    * The value after the update. Undefined for `set-bit` and an unconditional `set`. The bytes are
-   * omitted if only the expiry changed.
+   * omitted if they have not changed, except for `set-range`.
    */
   readonly after: VisibleValue | undefined;
   /** The caller's new causal context: its previous context plus this write. */
@@ -194,6 +195,15 @@ export interface Coordinator {
   /** Returns the value that GET would return. */
   read(db: number, key: Buffer, options?: PlainReadOptions): MaybePromise<VisibleValue | undefined>;
   /**
+   * Like `read`, for a caller that submits a transaction if it finds a string in segments. Any key is
+   * reported as one if waiting for the truth could let a later write overtake that transaction.
+   */
+  readString(
+    db: number,
+    key: Buffer,
+    options?: PlainReadOptions,
+  ): MaybePromise<VisibleValue | undefined>;
+  /**
    * Returns the merged record, including expired siblings and tombstones but not flushed siblings.
    * Returns undefined for a LOCAL read on a node that does not own the key.
    */
@@ -240,4 +250,4 @@ export interface Coordinator {
 }
 
 /** The operations that do not pass through the write pipeline. */
-export type KeyspaceReader = Omit<Coordinator, 'update' | 'put' | 'multiKey'>;
+export type KeyspaceReader = Omit<Coordinator, 'update' | 'put' | 'multiKey' | 'readString'>;

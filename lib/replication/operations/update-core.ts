@@ -6,7 +6,7 @@
  */
 
 import { assert } from '../../base/assert.ts';
-import { copyUnlessLarge, emptyBytes, pooledCopy } from '../../base/bytes.ts';
+import { copyUnlessLarge, emptyBytes } from '../../base/bytes.ts';
 import { RedisError, wrongType } from '../../base/errors.ts';
 import { mergeCounterSiblings } from '../../model/causal/counter-merge.ts';
 import {
@@ -94,8 +94,8 @@ export function executeUpdate(
   if (record !== undefined) checkSiblings(current, record, limits.siblingLimit);
   const result: UpdateResult = {
     applied: effect.kind !== 'none',
-    before: existing !== undefined && needsOldValue(update) ? copyValue(existing) : undefined,
-    after: update.kind === 'set-bit' ? undefined : valueAfter(effect, existing),
+    before: existing && valueBefore(update, existing),
+    after: update.kind === 'set-bit' ? undefined : valueAfter(update, effect, existing),
     vv: contextAfterWrite(current, record, context),
   };
   return record === undefined ? { result } : { record, result };
@@ -369,8 +369,8 @@ export class BlindSetResult implements UpdateResult {
   }
 }
 
-/** True if the command needs the previous value. Other commands avoid the cost of copying it. */
-function needsOldValue(update: Update): boolean {
+/** True if the command needs the previous bytes. Other commands avoid the cost of copying them. */
+export function needsOldBytes(update: Update): boolean {
   switch (update.kind) {
     case 'set':
       return update.readsOld === true;
@@ -380,27 +380,40 @@ function needsOldValue(update: Update): boolean {
     case 'increment-float':
       return false;
     case 'set-bit':
+      return true;
     case 'expire':
     case 'persist':
     case 'delete':
-      return true;
+      return update.onlyString === true;
   }
 }
 
-/** Of a collection's metadata, only the type is of interest. */
-function copyValue({ bytes, expireAtMs, kind }: Sibling): VisibleValue {
-  const copy = kind === siblingKind.collection ? pooledCopy(bytes, 0, 1) : copyUnlessLarge(bytes);
-  return { bytes: copy, expireAtMs };
+function valueBefore(update: Update, seen: Sibling): VisibleValue | undefined {
+  if (needsOldBytes(update)) return copyValue(seen);
+  const { kind } = update;
+  return kind === 'expire' || kind === 'persist' || kind === 'delete' ? omitBytes(seen) : undefined;
 }
 
-function valueAfter(effect: UpdateEffect, seen: Sibling | undefined): VisibleValue | undefined {
+function copyValue({ bytes, expireAtMs }: Sibling): VisibleValue {
+  return { bytes: copyUnlessLarge(bytes), expireAtMs };
+}
+
+function omitBytes({ expireAtMs }: Pick<Sibling, 'expireAtMs'>): VisibleValue {
+  return { bytes: emptyBytes, expireAtMs };
+}
+
+function valueAfter(
+  update: Update,
+  effect: UpdateEffect,
+  seen: Sibling | undefined,
+): VisibleValue | undefined {
   switch (effect.kind) {
     case 'value':
       return effect;
     case 'expiry':
-      return { bytes: emptyBytes, expireAtMs: effect.expireAtMs };
+      return omitBytes(effect);
     case 'none':
-      return seen && copyValue(seen);
+      return seen && (update.kind === 'set-range' ? copyValue(seen) : omitBytes(seen));
     default:
       return undefined;
   }

@@ -396,7 +396,7 @@ export class KeyElements {
     const isPlain = basis === undefined && (this.kind !== 'hash' || fieldExpiryOf(value) === 0);
     if (!this.#isLive() || this.#isLiveButEmpty()) {
       this.#startGeneration();
-      if (isPlain && this.kind !== 'stream')
+      if (isPlain && this.kind !== 'stream' && this.kind !== 'string')
         this.#changes.beginDraft(this.#meta, elementKinds[this.kind]);
     }
     const draft = isPlain ? this.#changes.draftOf(this.#meta) : undefined;

@@ -10,6 +10,8 @@
  *
  * In the last case, the string may have superseded the elements by time. The collection is then no
  * newer than the string, which leaves the decision to the resolution (provisional-metadata.ts).
+ *
+ * The segments of a string count only while they have their anchor (rule: string generations).
  */
 import { keyTimeOf } from '../../model/causal/key-times.ts';
 import {
@@ -29,6 +31,7 @@ import {
   visibleSibling,
   withoutCollections,
 } from '../../model/causal/visibility.ts';
+import { findGeneration } from '../../model/strings/segments.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import {
   type ElementKind,
@@ -38,6 +41,7 @@ import {
 import { encodeCollectionMeta, encodeSuccessorMeta } from '../../storage/records/base-snapshots.ts';
 import { activePacks, includesPack } from '../../storage/records/packed-elements.ts';
 import { latestStringOrder } from '../../storage/records/provisional-mark.ts';
+import type { Collection } from '../../storage/replica/collections/collection.ts';
 import type { StagedRecord } from '../../storage/replica/staged-record.ts';
 
 /**
@@ -47,16 +51,18 @@ import type { StagedRecord } from '../../storage/replica/staged-record.ts';
 export type Reconciliation = Record | 'delete' | ElementKind | undefined;
 
 export function planReconciliation(staged: StagedRecord): Reconciliation {
-  const { visibleSibling: shown, record, nowMs } = staged;
+  const { visibleSibling: shown, collection, record, nowMs } = staged;
+  const kind = survivingKind(collection);
   if (holdsCollection(record)) {
-    if (staged.collection.size > 0) return dropEmptyWinningCollection(staged);
+    if (kind !== 0) return dropEmptyWinningCollection(staged);
     const others = { ...withoutCollections(record), vv: joinVectors(record.vv, staged.elements) };
     if (visibleSibling(others, nowMs) !== undefined) return others;
     // An empty stream is valid, unless it was deleted concurrently.
     const mayStay = shown?.bytes[0] === elementKinds.stream && others.siblings.length === 0;
     return shown === undefined || mayStay ? undefined : 'delete';
   }
-  const kind = staged.collection.anyKind;
+  if (kind === 0 && collection.size > 0)
+    return { vv: joinVectors(record.vv, staged.elements), siblings: record.siblings };
   if (shown === undefined) return elementKindOf(kind);
   // Other owners may have a newer string that supersedes the elements.
   if (kind === 0 || compareVersions(staged.stored.vv, record.vv) !== 'equal') return undefined;
@@ -71,13 +77,26 @@ export function planReconciliation(staged: StagedRecord): Reconciliation {
   });
 }
 
+/** Returns the code of any kind that has elements, or 0 if there is none. */
+function survivingKind(collection: Collection): number {
+  const { anyKind } = collection;
+  if (anyKind !== elementKinds.string || hasElements(collection, anyKind)) return anyKind;
+  return Object.values(elementKinds).find((kind) => hasElements(collection, kind)) ?? 0;
+}
+
+function hasElements(collection: Collection, kind: number): boolean {
+  if (collection.sizeOf(kind) === 0) return false;
+  return kind !== elementKinds.string || findGeneration(collection.of(kind)) !== undefined;
+}
+
 /**
  * For concurrently created collections of different types, drops the winner if it is empty. Returns
  * undefined otherwise.
  */
 export function dropEmptyWinningCollection(staged: StagedRecord): Record | undefined {
   const { collection, visibleCollectionKind, record } = staged;
-  if (visibleCollectionKind === 0 || collection.sizeOf(visibleCollectionKind) > 0) return undefined;
+  if (visibleCollectionKind === 0 || hasElements(collection, visibleCollectionKind))
+    return undefined;
   const isEmptied = ({ kind, bytes }: Sibling): boolean =>
     kind === siblingKind.collection && bytes[0] === visibleCollectionKind;
   const others = { vv: record.vv, siblings: record.siblings.filter((one) => !isEmptied(one)) };
@@ -100,8 +119,10 @@ export function dropEmptyWinningCollection(staged: StagedRecord): Record | undef
  * before it is recreated.
  */
 export function survivingCollection(staged: StagedRecord): VisibleValue | undefined {
-  const kind = staged.accessedCollection?.anyKind ?? 0;
-  if (kind === 0 || staged.visibleSibling !== undefined || holdsCollection(staged.record))
+  const collection = staged.accessedCollection;
+  if (!collection?.size || staged.visibleSibling !== undefined || holdsCollection(staged.record))
     return undefined;
+  const kind = survivingKind(collection);
+  if (kind === 0) return undefined;
   return { bytes: Buffer.of(kind), expireAtMs: 0, kind: siblingKind.collection };
 }

@@ -3,6 +3,7 @@
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { PlainValue } from '../../base/plain-value.ts';
 import type { Fold } from '../../model/counters/folding.ts';
+import type { SegmentLimits, StringView } from '../../model/strings/segments.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { StagedRecord } from '../../storage/replica/staged-record.ts';
@@ -10,7 +11,13 @@ import type { Coordinator } from '../operations/coordinator.ts';
 import type { KeyElements } from './key-elements.ts';
 import type { RemoteLogs } from './remote-logs.ts';
 import { noStepCommand, type StepCache, type StepCommand } from './step-cache.ts';
-import type { DatabaseKey, RemoteOperation, SnapshotChunks, Transaction } from './transaction.ts';
+import type {
+  DatabaseKey,
+  RemoteOperation,
+  SegmentsToEdit,
+  SnapshotChunks,
+  Transaction,
+} from './transaction.ts';
 import type { RecordSource, TransactionBackend } from './transaction-backend.ts';
 import { TransactionView } from './transaction-view.ts';
 
@@ -65,6 +72,20 @@ export class TransactionAttempt implements Transaction {
 
   anyElements(db: number, key: Buffer): KeyElements | undefined {
     return this.view.anyElements(db, key);
+  }
+
+  segments(db: number, key: Buffer): StringView | undefined {
+    return this.view.segments(db, key);
+  }
+
+  segmentsToEdit(
+    db: number,
+    key: Buffer,
+    offset: number | undefined,
+    count: number,
+    limits: SegmentLimits,
+  ): SegmentsToEdit | undefined {
+    return this.view.segmentsToEdit(db, key, offset, count, limits);
   }
 
   isRemote(key: Buffer): boolean {

@@ -28,8 +28,8 @@ export interface TransactionBackend {
    * Called for each step and change, so that a long transaction does not make the node appear dead.
    */
   readonly heartbeat?: ((steps?: number) => void) | undefined;
-  /** True if all members can read packs (storage/records/packed-elements.ts). */
-  readonly mayPack?: (() => boolean) | undefined;
+  /** True if all members can read packs and segments, the stored forms of 0.4.0. */
+  readonly mayUseNewForms?: (() => boolean) | undefined;
   /** Undefined on a single node. */
   readonly owners?: KeyOwnersView | undefined;
   /** Removes from a client's context the actors that the key's owners have trimmed. */

@@ -23,6 +23,7 @@ import { plainSibling, type Record, siblingKind } from '../../model/causal/recor
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 import { visibleSibling, winningSibling } from '../../model/causal/visibility.ts';
 import type { Fold } from '../../model/counters/folding.ts';
+import type { SegmentedString, SegmentLimits } from '../../model/strings/segments.ts';
 import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import {
   type Element,
@@ -66,9 +67,20 @@ import { planReconciliation, survivingCollection } from './reconcile.ts';
 import { type RecordAccess, RemoteRecords } from './record-operations.ts';
 import type { KeyChange, RemoteLogs } from './remote-logs.ts';
 import {
+  damagedStringError,
+  isSegmented,
+  openSegments,
+  prepareForContext,
+  renewsLargeString,
+  type StringChanges,
+  splitString,
+  updateSegmented,
+} from './segmented-strings.ts';
+import {
   type DatabaseKey,
   databaseKeyId,
   type RemoteOperation,
+  type SegmentsToEdit,
   type SnapshotChunks,
   type Transaction,
 } from './transaction.ts';
@@ -111,7 +123,7 @@ const noStagedRecords: readonly StagedRecord[] = [];
 const nothingPopped: readonly PoppedElements[] = [];
 const noRows: readonly StagedRow[] = [];
 
-export class TransactionView implements Coordinator, TransactionChanges {
+export class TransactionView implements Coordinator, TransactionChanges, StringChanges {
   /** Keys that must be loaded before the transaction can run. */
   readonly missing: RecordKey[] = [];
   /** An EXPIRE has found no key or has deleted one, which only an owner can do reliably. */
@@ -321,6 +333,39 @@ export class TransactionView implements Coordinator, TransactionChanges {
     return this.ringOwners() === undefined || this.owners(recordKey.db, recordKey.key).length === 1;
   }
 
+  segments(db: number, key: Buffer): SegmentedString | undefined {
+    return this.isRemote(key) ? undefined : openSegments(this, this.#open(db, key));
+  }
+
+  /** See `Transaction.segmentsToEdit`. */
+  segmentsToEdit(
+    db: number,
+    key: Buffer,
+    offset: number | undefined,
+    count: number,
+    limits: SegmentLimits,
+  ): SegmentsToEdit | undefined {
+    if (this.isRemote(key)) return undefined;
+    const staged = this.#open(db, key);
+    const segments = openSegments(this, staged);
+    if (segments !== undefined) return { segments, isCreation: false };
+    const shown = staged.visibleSibling ?? survivingCollection(staged);
+    if (count === 0 || shown?.kind === siblingKind.collection) return undefined;
+    const length = shown?.bytes.length ?? 0;
+    const untouchedBytes = Math.max(length - count, offset ?? length);
+    if (untouchedBytes <= limits.maxRewrittenBytes || !this.#maySplit()) return undefined;
+    return { segments: splitString(this, staged, limits), isCreation: shown === undefined };
+  }
+
+  #maySplit(): boolean {
+    return !this.isSloppy && this.#backend.mayUseNewForms?.() === true;
+  }
+
+  segmentsOf(staged: StagedRecord): KeyElements {
+    if (this.#lacksElements(staged)) throw damagedStringError();
+    return this.elements(staged.recordKey.db, staged.recordKey.key, 'string');
+  }
+
   store(db: number, key: Buffer, { snapshot, first, chunks }: SnapshotChunks): void {
     const meta = this.#backend.locator.locate(db, key);
     for (const [at, chunk] of chunks.entries()) {
@@ -394,6 +439,10 @@ export class TransactionView implements Coordinator, TransactionChanges {
     const isLasting = bytes.length > maxBorrowedBytes && this.#patched?.has(bytes) !== true;
     const mayShare = options?.borrows === true || isLasting;
     return { bytes: mayShare ? bytes : this.#copyOf(staged, bytes), expireAtMs, kind };
+  }
+
+  readString(db: number, key: Buffer, options?: PlainReadOptions): VisibleValue | undefined {
+    return this.read(db, key, options);
   }
 
   #copyOf(staged: StagedRecord, bytes: Buffer): Buffer {
@@ -474,13 +523,25 @@ export class TransactionView implements Coordinator, TransactionChanges {
     const { recordKey } = staged;
     if (survivingCollection(staged) !== undefined) this.revive(recordKey.db, recordKey.key);
     const isCreation = options?.detectsCreation === true && staged.visibleSibling === undefined;
+    const isRenewal = renewsLargeString(staged, update) && options?.returnsContext !== true;
     const deleted = this.#collectionDeletedInOutage(staged, update);
     const result =
       deleted === undefined
         ? this.#update(staged, update, options)
         : deleted.cancelCountersAfter(this.#update.bind(this, staged, update, options));
     if (update.kind === 'expire' && result.after === undefined) this.needsOwner = true;
+    else if (isRenewal && result.applied && this.#maySplitUnchanged(staged))
+      splitString(this, staged);
     return isCreation ? { ...result, isCreation } : result;
+  }
+
+  /** Splitting writes the value again, which would win over a SET that this node has missed. */
+  #maySplitUnchanged({ record, recordKey }: StagedRecord): boolean {
+    const owners = this.ringOwners();
+    if (!this.#maySplit() || record.siblings.length > 1) return false;
+    if (owners === undefined) return true;
+    const seesAll = owners.areAllUp(recordKey) && owners.quorumsOverlap(recordKey);
+    return seesAll && !owners.mayMissSloppyWrites(recordKey);
   }
 
   #collectionDeletedInOutage({ recordKey }: StagedRecord, update: Update): KeyElements | undefined {
@@ -489,6 +550,12 @@ export class TransactionView implements Coordinator, TransactionChanges {
   }
 
   #update(staged: StagedRecord, update: Update, options: WriteOptions | undefined): UpdateResult {
+    return staged.holdsCollection() && isSegmented(staged)
+      ? updateSegmented(this, staged, update, options)
+      : this.updateOwnRecord(staged, update, options);
+  }
+
+  updateOwnRecord(staged: StagedRecord, update: Update, options?: WriteOptions): UpdateResult {
     const limits = this.#backend.limits();
     const patch = toStringPatch(update, staged, limits);
     if (patch === undefined) {
@@ -514,6 +581,7 @@ export class TransactionView implements Coordinator, TransactionChanges {
   /** Like `put`, for a key that is open. */
   putRecord(staged: StagedRecord, request: PutRequest): UpdateResult {
     const context = this.#contextOf(staged, request.context);
+    if (isSegmented(staged)) prepareForContext(this, staged, request.context);
     const decision = executePut(
       staged,
       { ...request, context },
@@ -683,7 +751,7 @@ export class TransactionView implements Coordinator, TransactionChanges {
   }
 
   beginDraft(meta: StagedRecord, kind: number): void {
-    if (this.isSloppy || !meta.canPack || this.#backend.mayPack?.() !== true) return;
+    if (this.isSloppy || !meta.canPack || this.#backend.mayUseNewForms?.() !== true) return;
     if (this.counterContext(meta.recordKey).isFallback || !PackDraft.isPossible(meta)) return;
     const drafts = this.#drafts ?? new Map<StagedRecord, PackDraft>();
     const previous = drafts.get(meta);

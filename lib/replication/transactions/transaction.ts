@@ -14,6 +14,7 @@ import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { PlainValue } from '../../base/plain-value.ts';
 import type { Dot } from '../../model/causal/version-vector.ts';
 import type { Fold } from '../../model/counters/folding.ts';
+import type { SegmentedString, SegmentLimits, StringView } from '../../model/strings/segments.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { PointLookupMode } from '../../storage/replica/point-lookup.ts';
@@ -21,6 +22,12 @@ import type { Coordinator, KeysCoordinator, QuorumOverrides } from '../operation
 import type { QuorumPolicy } from '../operations/quorum-policy.ts';
 import type { RequestIdentity } from '../operations/request-identity.ts';
 import type { KeyElements } from './key-elements.ts';
+
+export interface SegmentsToEdit {
+  readonly segments: SegmentedString;
+  /** True if the key did not exist. */
+  readonly isCreation: boolean;
+}
 
 export interface Transaction {
   /** A synchronous coordinator. Writes made through it are staged until the transaction commits. */
@@ -32,6 +39,19 @@ export interface Transaction {
   elements(db: number, key: Buffer, kind: ElementKind): KeyElements;
   /** Opens a collection of any type. Returns undefined if the key is missing or holds a string. */
   anyElements(db: number, key: Buffer): KeyElements | undefined;
+  /** Returns undefined if the key is remote, or holds anything but a string in segments. */
+  segments(db: number, key: Buffer): StringView | undefined;
+  /**
+   * Opens a string for writing `count` bytes at `offset`, or at its end, and splits it into segments
+   * if that is worthwhile. Returns undefined if the edit must be applied as an `Update`.
+   */
+  segmentsToEdit(
+    db: number,
+    key: Buffer,
+    offset: number | undefined,
+    count: number,
+    limits: SegmentLimits,
+  ): SegmentsToEdit | undefined;
   /** False if this node owns every key that the transaction could use. */
   readonly mayHaveRemoteKeys: boolean;
   /** True if results pass between nodes, so that every run must make the same random choices. */

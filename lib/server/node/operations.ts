@@ -221,6 +221,8 @@ export class Operations {
       layout: () => ring.version,
       quorum: (db) => this.#deps.settings().quorum(db),
       partitions: topology.identity.partitions,
+      records: replica.staging,
+      nowMs: () => this.#deps.system.clock.wallMs(),
       locator,
       mac,
       counter: (index) => store.counter(index),

@@ -35,6 +35,8 @@ export const elementKinds = {
   sortedSet: 3,
   list: 4,
   stream: 5,
+  /** Segments (model/strings/segments.ts). Unlike other elements, they follow the chunks. */
+  string: 7,
 } as const;
 
 export type ElementKind = keyof typeof elementKinds;

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { bitAt, countBits, findBit } from '../../../lib/commands/string/bit-ranges.ts';
+import { viewOfBytes } from '../../../lib/model/strings/segments.ts';
 
 function bitsOf(bytes: Buffer): string {
   return [...bytes].map((byte) => byte.toString(2).padStart(8, '0')).join('');
@@ -19,11 +20,13 @@ describe('bit ranges', () => {
       fc.property(range, ([value, first, last]) => {
         const text = bitsOf(value);
         const part = text.slice(first, Math.max(first, last + 1));
-        expect(bitAt(value, first)).to.equal(Number(text[first]));
-        expect(countBits(value, first, last)).to.equal(part.replaceAll('0', '').length);
+        expect(bitAt(viewOfBytes(value), first)).to.equal(Number(text[first]));
+        expect(countBits(viewOfBytes(value), first, last)).to.equal(
+          part.replaceAll('0', '').length,
+        );
         for (const bit of [0, 1] as const) {
           const at = part.indexOf(String(bit));
-          expect(findBit(value, bit, first, last)).to.equal(at < 0 ? -1 : first + at);
+          expect(findBit(viewOfBytes(value), bit, first, last)).to.equal(at < 0 ? -1 : first + at);
         }
       }),
       { numRuns: 2000 },
@@ -31,7 +34,7 @@ describe('bit ranges', () => {
   });
 
   it('reads bits past the end of the buffer as zero', () => {
-    expect(bitAt(Buffer.from([0xff]), 8)).to.equal(0);
-    expect(bitAt(Buffer.from([0xff]), 2 ** 40)).to.equal(0);
+    expect(bitAt(viewOfBytes(Buffer.from([0xff])), 8)).to.equal(0);
+    expect(bitAt(viewOfBytes(Buffer.from([0xff])), 2 ** 40)).to.equal(0);
   });
 });

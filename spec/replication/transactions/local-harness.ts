@@ -78,6 +78,8 @@ export class LocalTransactionHarness {
       nodeName: () => 'n1',
       layout: () => 1,
       partitions: 1024,
+      records: replica.staging,
+      nowMs: () => this.harness.system.clock.wallMs(),
       locator,
       mac: (bytes) => bytes,
       counter: (index) => store.counter(index),

@@ -15,6 +15,7 @@ import type { ReplicaStore, StagedRow } from '../../../storage/replica/record-st
 import type { OperationCounts } from '../../operations/operation-counts.ts';
 import { executeUpdate } from '../../operations/update-core.ts';
 import { newMemberNotReadyError } from '../../quorum/quorum-errors.ts';
+import { renewsLargeString } from '../../transactions/segmented-strings.ts';
 import { TransactionAttempt } from '../../transactions/transaction-attempt.ts';
 import type { TransactionBackend } from '../../transactions/transaction-backend.ts';
 import { isIncrement } from '../../transactions/transaction-view.ts';
@@ -155,6 +156,7 @@ export class Executor {
     const { backend } = this.#rules;
     const staged = records.open(recordKey, expiryTimeMs(system.clock));
     if (staged === undefined || staged.holdsCollection()) return undefined;
+    if (renewsLargeString(staged, write.update)) return undefined;
     // An expired key may still be live on nodes with slower clocks, for which the load waits.
     if (batch !== undefined && isExpired(staged.expireAtMs, staged.nowMs)) return undefined;
     try {
@@ -204,8 +206,8 @@ export class Executor {
   }
 
   /**
-   * Returns the following requests that can share a transaction with the one at `at`. A string is
-   * stored whole, so 100 separate edits of a 10 MB bitmap would write 1 GB.
+   * Returns the following requests that can share a transaction with the one at `at`. The string,
+   * or each of its segments, is then stored once for all of them.
    */
   #editsAfter(
     requests: readonly WriteRequest[],

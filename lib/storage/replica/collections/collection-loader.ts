@@ -207,9 +207,8 @@ export class CollectionLoader {
       );
     }
     if (collection.snapshots.length === 0) collection.unpack();
-    const elementRows = { ...elementRange(storageKey), to: chunkRange(storageKey).from };
     let count = 0;
-    await this.#readRows(elementRows, pageRows, (rows) => {
+    const loadRows = (rows: readonly StorageEntry[]): void => {
       const wasLarge = count >= largeCollectionSize;
       count += rows.length;
       if (count >= largeCollectionSize && !wasLarge) onLargeLoad(this.done);
@@ -218,7 +217,11 @@ export class CollectionLoader {
           this.#pendingDeletes.size > 0 && this.#pendingDeletes.has(hashableKey(key));
         if (!isBeingDeleted) collection.loadRow(key, storageKey.length, value);
       }
-    });
+    };
+    const all = elementRange(storageKey);
+    const isChunk = ({ key }: StorageEntry): boolean => isChunkKey(key, storageKey.length);
+    if (await this.#readRows(all, pageRows, loadRows, isChunk))
+      await this.#readRows({ ...all, from: chunkRange(storageKey).to }, pageRows, loadRows);
     if (collection.snapshots.length > 0) collection.unpack();
     await runInSlices(collection.finishLoad());
     // The row may have removed or changed an element of a snapshot or pack, which must not return.
@@ -226,30 +229,34 @@ export class CollectionLoader {
       for (const key of this.#corruptKeys) collection.discardElement(key, storageKey.length);
   }
 
-  /** Passes the intact rows of a range to `take`, one page at a time. */
+  /** Passes the intact rows of a range to `take`, one page at a time. Returns true if `isEnd` stopped it. */
   async #readRows(
     range: KeyRange,
     count: number,
     take: (rows: readonly StorageEntry[]) => MaybePromise<void>,
-  ): Promise<void> {
-    if (this.#isInvalid) return;
+    isEnd?: (row: StorageEntry) => boolean,
+  ): Promise<boolean> {
+    if (this.#isInvalid) return false;
     const cursor = this.#store.cursor(range);
     // Fetch the next page while the current one is being processed.
     let page = cursor.next(count);
     try {
       for (;;) {
-        const rows = await page;
-        if (rows.length === 0) break;
-        page = cursor.next(count);
+        const fetched = await page;
+        if (fetched.length === 0) return false;
+        const end = isEnd === undefined ? -1 : fetched.findIndex(isEnd);
+        const rows = end < 0 ? fetched : fetched.slice(0, end);
+        if (end < 0) page = cursor.next(count);
         const intact = rows.filter(({ key, value }) => this.#store.verify(key, value));
         if (intact.length < rows.length)
           this.#skipCorrupt(rows.filter((row) => !intact.includes(row)));
         await take(intact);
         this.rowsRead += rows.length;
         for (const { value } of rows) this.bytesRead += value.length;
-        if (this.#isInvalid) break;
+        if (this.#isInvalid) return false;
         if (this.bytesRead > longLoadBytes) this.isLong.resolve();
         if (this.#attachPages()) await this.#indexes.throttle();
+        if (end >= 0) return true;
       }
     } finally {
       await page.then(noop, noop);

@@ -10,6 +10,7 @@ const layouts: ReadonlyMap<number, ElementLayout> = new Map<number, ElementLayou
   [elementKinds.hash, hashLayout],
   [elementKinds.sortedSet, { primaryOrder: 'hash', sortKeyOf: (score) => score }],
   [elementKinds.list, { primaryOrder: 'name', sortKeyOf: () => undefined }],
+  [elementKinds.string, { primaryOrder: 'name', sortKeyOf: () => undefined }],
   [
     elementKinds.stream,
     {
