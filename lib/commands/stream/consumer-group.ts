@@ -5,6 +5,8 @@
 
 import { fromMapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
+import { isBulkRemoval, removeElements, removeSpans } from '../collections/bulk-removal.ts';
+import type { CommandContext } from '../core/command.ts';
 import { writeSilently } from '../transactions/content-stamps.ts';
 import { withDelivered } from './delivery-history.ts';
 import { findLateEntries, withRecountedReads } from './late-entries.ts';
@@ -16,6 +18,7 @@ import {
   decodeConsumer,
   decodeGroupState,
   decodePendingEntry,
+  type ElementPrefix,
   encodeConsumer,
   encodeGroupState,
   encodePendingEntry,
@@ -151,11 +154,17 @@ export class ConsumerGroup {
   }
 
   /** Deletes the consumer and returns the number of pending entries that it had. */
-  removeConsumer(name: string): number {
-    const ids = [...this.pendingFor(name)].map(({ id }) => id);
-    for (const id of ids) this.acknowledge(id);
+  removeConsumer(call: CommandContext, key: Buffer, name: string): number {
+    const stream = this.#stream;
+    const { elements } = stream;
+    const count = this.pendingCountFor(name);
+    const owned = () => stream.withPrefix('value', consumerPendingPrefix(this.name, name));
+    if (!isBulkRemoval(call, count)) for (const { name } of [...owned()]) this.#delete(name);
+    else if (count < this.pendingCount)
+      removeElements({ call, key, elements }, [...owned()], Number.POSITIVE_INFINITY);
+    else this.#removeInBulk(call, key, [groupPendingPrefix(this.name)]);
     this.#delete(consumerPrefix(this.name) + name);
-    return ids.length;
+    return count;
   }
 
   get pendingCount(): number {
@@ -201,10 +210,12 @@ export class ConsumerGroup {
   /**
    * Deletes the group with its consumers and pending entries. The stream key continues to exist.
    */
-  destroy(): void {
+  destroy(call: CommandContext, key: Buffer): void {
     const { metadata } = this.#stream;
     this.#stream.metadata = metadata;
-    this.clear();
+    if (isBulkRemoval(call, this.pendingCount + this.consumerCount))
+      this.#removeInBulk(call, key, [groupPendingPrefix(this.name), consumerPrefix(this.name)]);
+    else this.clear();
     this.#delete(groupElementName(this.name));
   }
 
@@ -213,6 +224,12 @@ export class ConsumerGroup {
     const parts = [groupPendingPrefix(this.name), consumerPrefix(this.name)];
     const found = parts.flatMap((part) => [...this.#stream.withPrefix('name', part)]);
     for (const { name } of found) this.#delete(name);
+  }
+
+  #removeInBulk(call: CommandContext, key: Buffer, prefixes: readonly ElementPrefix[]): void {
+    const stream = this.#stream;
+    const spans = prefixes.toSorted().map((prefix) => stream.spanOf('name', prefix));
+    removeSpans({ call, key, elements: stream.elements }, 'name', spans, Number.POSITIVE_INFINITY);
   }
 
   /** Returns whether the element existed. */

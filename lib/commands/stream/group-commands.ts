@@ -121,11 +121,11 @@ const setId = streamWriteHandler(
 
 const destroy = streamWriteHandler(
   rawArguments,
-  (stream, args, { notify }) => {
+  (stream, args, { call, key, notify }) => {
     if (!stream.exists) throw new RedisError(missingKeyError);
     const group = findConsumerGroup(stream, nameArgument(args, 3));
     if (group === undefined) return 0;
-    group.destroy();
+    group.destroy(call, key);
     notify('xgroup-destroy');
     return 1;
   },
@@ -151,7 +151,7 @@ const deleteConsumer = streamWriteHandler(
     const group = requireGroup(stream, nameArgument(args, 3), context);
     const name = nameArgument(args, 4);
     if (!group.hasConsumer(name)) return 0;
-    const pending = group.removeConsumer(name);
+    const pending = group.removeConsumer(context.call, context.key, name);
     context.notify('xgroup-delconsumer');
     return pending;
   },

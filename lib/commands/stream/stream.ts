@@ -1,6 +1,7 @@
 /** Stream operations, implemented on top of the key's collection elements. */
 
 import type { Element } from '../../model/collections/pages/ordering.ts';
+import type { RankSpan } from '../../model/collections/selection.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { removeSpans } from '../collections/bulk-removal.ts';
 import type { CommandContext } from '../core/command.ts';
@@ -241,7 +242,13 @@ export class Stream {
 
   /** Counts the elements whose name or value (per `order`) starts with the prefix. */
   count(order: Order, prefix: ElementPrefix): number {
-    return this.#rankOf(prefixUpperBound(prefix), order) - this.#rankOf(prefix, order);
+    const [first, end] = this.spanOf(order, prefix);
+    return end - first;
+  }
+
+  /** Returns the ranks of the elements that `count` counts. */
+  spanOf(order: Order, prefix: ElementPrefix): RankSpan {
+    return [this.#rankOf(prefix, order), this.#rankOf(prefixUpperBound(prefix), order)];
   }
 
   #rankOf(text: string, order: Order = 'name'): number {
