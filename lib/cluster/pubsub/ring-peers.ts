@@ -217,7 +217,11 @@ export class RingPubSubPeers implements PubSubPeers {
     const { sequence, isReset, counts } = decodeSubscriptions(body);
     if (this.#isStale(`subscriptions ${from}`, sequence)) return ack;
     const { topics } = this.#pubsub;
-    if (isReset) topics.removeMember(from);
+    if (isReset) {
+      topics.removeMember(from);
+      // The sender may have just started to serve, after rejecting this node's subscriptions.
+      this.#feeds.get(from)?.retry();
+    }
     for (const { kind, name, clients } of counts) topics.setRemoteCount(from, kind, name, clients);
     return ack;
   }
