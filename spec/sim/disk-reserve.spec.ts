@@ -74,7 +74,7 @@ describe('a node with a full disk', () => {
   it('refuses a single write that would use up the reserve', async () => {
     const node = await nodeWith(700 * kb);
     expect(await node.run('SET', 'new', large)).to.match(refused);
-    expect(await node.run('SETRANGE', 'new', 5000 * kb, 'x')).to.match(refused);
+    expect(await node.run('SETRANGE', 'new', 5000 * kb, large)).to.match(refused);
     expect(await node.run('COPY', 'large', 'new')).to.match(refused);
     const push = "redis.call('RPUSH', 'list', string.rep('x', 50000))";
     expect(await node.run('EVAL', `for i = 1, 20 do ${push} end`, 0)).to.match(refused);

@@ -135,6 +135,18 @@ describe('a string in segments', () => {
         }
       });
 
+      it('is read before the next edit while the write that split it is not committed', async () => {
+        for (let at = 0; at < 20; at += 1) {
+          const key = `new${at}`;
+          const [, read] = await pipeline(
+            ['SETRANGE', key, size, 'b'],
+            ['GET', key],
+            ['APPEND', key, 'c'],
+          );
+          expect(runsOf(read)).to.equal(`_${size} b1`);
+        }
+      });
+
       it('is part of a large MGET', async () => {
         const others = Array.from({ length: 2000 }, (_, at) => `missing${at}`);
         const [reply] = await pipeline(['MGET', ...others, 'key']);

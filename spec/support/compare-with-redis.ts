@@ -97,7 +97,10 @@ export function compareWithRedis(title: string, comparison: RedisComparison): vo
         fc.asyncProperty(random, fc.constantFrom(...protocols), async (lines, protocol) => {
           const script = ['FLUSHALL', ...lines].join('\n');
           const theirs = await transcribe(redis().port, protocol, script);
-          expect(await transcribe(server().port, protocol, script)).to.deep.equal(theirs);
+          const ours = await transcribe(server().port, protocol, script);
+          // The report of a failed property includes the message, but no diff.
+          const at = ours.findIndex((entry, index) => entry !== theirs[index]);
+          expect(ours, `${ours[at]} instead of ${theirs[at]}`).to.deep.equal(theirs);
         }),
         { numRuns: 150 },
       );

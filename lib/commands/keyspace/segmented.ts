@@ -3,12 +3,11 @@
 import { emptyBytes } from '../../base/bytes.ts';
 import { hasCode } from '../../base/errors.ts';
 import { isPromise, type MaybePromise } from '../../base/maybe-promise.ts';
-import { siblingKind } from '../../model/causal/record.ts';
+import { hasSegments, siblingKind } from '../../model/causal/record.ts';
 import { emptyVersionVector } from '../../model/causal/version-vector.ts';
 import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import type { UpdateResult } from '../../replication/operations/coordinator.ts';
 import { emptyUpdate } from '../../replication/pipeline/requests/key-request.ts';
-import { elementKinds } from '../../storage/engine/element-keys.ts';
 import type { CommandContext } from '../core/command.ts';
 
 type WholeRead = Pick<UpdateResult, 'before' | 'vv'>;
@@ -22,7 +21,7 @@ const otherType: WholeRead = {
 };
 
 export function isSegmented(value: VisibleValue | undefined): boolean {
-  return value?.kind === siblingKind.collection && value.bytes[0] === elementKinds.string;
+  return value !== undefined && hasSegments(value);
 }
 
 /**

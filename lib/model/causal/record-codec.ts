@@ -34,6 +34,7 @@ import {
   findRecordViolation,
   hasCounter,
   hasPacks,
+  hasSegments,
   type Record,
   type Sibling,
   type SiblingKind,
@@ -81,7 +82,8 @@ export function recordBytes({ vv, siblings }: Record): number {
 }
 
 function formatOf(siblings: readonly Sibling[]): number {
-  for (const sibling of siblings) if (hasPacks(sibling)) return packedRecordFormat;
+  for (const sibling of siblings)
+    if (hasPacks(sibling) || hasSegments(sibling)) return packedRecordFormat;
   return hasCounter(siblings) ? counterRecordFormat : recordFormat;
 }
 

@@ -63,6 +63,19 @@ export function hasCounter(siblings: readonly Sibling[]): boolean {
   return false;
 }
 
+/** The stored code of a collection that holds the segments of a string (model/strings/segments.ts). */
+export const segmentsKind = 7;
+
+export function hasSegments({
+  kind,
+  bytes,
+}: {
+  readonly kind?: unknown;
+  readonly bytes: Buffer;
+}): boolean {
+  return kind === siblingKind.collection && bytes[0] === segmentsKind;
+}
+
 /** True if the sibling is a collection's metadata and contains elements (storage/records/packs.ts). */
 export function hasPacks({ kind, bytes }: Sibling): boolean {
   return kind === siblingKind.collection && startsWithPacks(bytes);

@@ -13,7 +13,6 @@
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { fromMapKeyPooled, mapKey, readLatin1, readU32, writeLatin1 } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
-import type { Dot } from '../causal/version-vector.ts';
 import type { RankIndex } from '../collections/pages/ordering.ts';
 
 export interface SegmentLimits {
@@ -144,7 +143,7 @@ export class SegmentedString extends SegmentReader {
   /** Starts an empty generation, which `dot` identifies. */
   static create(
     store: SegmentStore,
-    dot: Dot,
+    dot: { readonly actor: number; readonly timestamp: number },
     { segmentBytesLog2 }: SegmentLimits,
     onStep: () => void,
   ): SegmentedString {

@@ -2,7 +2,7 @@
 
 import { notLoaded } from '../../base/errors.ts';
 import { andThen, type MaybePromise, noop } from '../../base/maybe-promise.ts';
-import { type Record, siblingKind } from '../../model/causal/record.ts';
+import { hasSegments, type Record } from '../../model/causal/record.ts';
 import { partitionOf } from '../../model/ring/slots.ts';
 import { findGeneration, SegmentReader } from '../../model/strings/segments.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
@@ -83,9 +83,9 @@ export class SingleNodeReader implements KeyspaceReader {
     return this.#replica.readVisible(this.#locator.locate(db, key));
   }
 
-  /** True if the key's record is in memory, and is not that of a string in segments. */
+  /** True if the key's latest record is in memory, and is not that of a string in segments. */
   isKnownWhole(db: number, key: Buffer): boolean {
-    const row = this.#replica.peek(this.#locator.locate(db, key));
+    const row = this.#replica.rows.peekLatest(this.#locator.locate(db, key));
     if (row === undefined) return false;
     return row.length === 0 || storedCollectionKind(row) !== elementKinds.string;
   }
@@ -93,7 +93,7 @@ export class SingleNodeReader implements KeyspaceReader {
   /** Like `read`, but joins the segments of a string. The caller must hold the key's lock. */
   readWhole(db: number, key: Buffer): MaybePromise<VisibleValue | undefined> {
     return andThen(this.read(db, key), (value) =>
-      value?.kind === siblingKind.collection && value.bytes[0] === elementKinds.string
+      value !== undefined && hasSegments(value)
         ? this.#joinSegments(this.#locator.locate(db, key), value.expireAtMs)
         : value,
     );

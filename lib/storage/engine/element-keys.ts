@@ -23,6 +23,7 @@ import {
   writeU32,
 } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
+import { segmentsKind } from '../../model/causal/record.ts';
 import { dotBytes, readDot, writeDots } from '../../model/causal/record-codec.ts';
 import type { Dot } from '../../model/causal/version-vector.ts';
 import { keyFamilies, keySuccessor, prefixUpperBound, topLevelKeyLength } from './keys.ts';
@@ -36,7 +37,7 @@ export const elementKinds = {
   list: 4,
   stream: 5,
   /** Segments (model/strings/segments.ts). Unlike other elements, they follow the chunks. */
-  string: 7,
+  string: segmentsKind as typeof segmentsKind,
 } as const;
 
 export type ElementKind = keyof typeof elementKinds;

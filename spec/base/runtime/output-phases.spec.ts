@@ -57,12 +57,12 @@ describe('OutputPhases', () => {
 
     it('flushes at once if reads have been arriving alone, except for occasional checks', async () => {
       expect(await readAlone(16)).to.not.include(true);
-      expect((await readAlone(34)).filter((isFlushed) => !isFlushed)).to.have.length(2);
+      expect((await readAlone(130)).filter((isFlushed) => !isFlushed)).to.have.length(2);
     });
 
     it('shares the output again once reads arrive together', async () => {
       await readAlone(16);
-      for (let at = 0; at < 6; at += 1) await readInOneIteration(3);
+      for (let at = 0; at < 22; at += 1) await readInOneIteration(3);
       for (let at = 0; at < 20; at += 1) expect(await readInOneIteration(3)).to.not.include(true);
     });
 

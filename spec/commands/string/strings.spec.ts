@@ -296,12 +296,14 @@ describe('keyspace statistics', () => {
   });
 });
 
-it('BITFIELD refuses to grow a string beyond the size limit of a ring', async () => {
+it('BITFIELD grows a string up to 512 MB in a ring', async () => {
   const refused = '-ERR bit offset is not an integer or out of range';
   await new CommandHarness({ n: 3 }).expectReplies([
-    ['bitfield a set u8 536870912 1', refused],
-    ['bitfield a get u8 536870912', [0]],
+    ['bitfield a set u8 4294967296 1', refused],
     ['strlen a', 0],
+    ['bitfield a set u8 4294967288 1', [0]],
+    ['bitfield a get u8 4294967288', [1]],
+    ['strlen a', 536_870_912],
   ]);
 });
 

@@ -18,7 +18,7 @@ describe('reconciling a collection without elements', () => {
       record,
       visibleSibling: hash,
       nowMs: 1,
-      collection: { size: 0 },
+      collection: { size: 0, anyKind: 0 },
       elements: [],
     };
     return planReconciliation(staged as unknown as StagedRecord);

@@ -89,7 +89,7 @@ describe('element key encoding', () => {
     const encoded = Object.keys(elementKinds).map((each) =>
       elementKey(of, each as ElementKind, Buffer.from('n')).toString('hex', of.length),
     );
-    expect(encoded).to.deep.equal(['016e', '026e', '036e', '046e', '056e']);
+    expect(encoded).to.deep.equal(['016e', '026e', '036e', '046e', '056e', '076e']);
   });
 
   it('rejects a malformed element key as corrupt', () => {

@@ -161,6 +161,12 @@ export class RowStore implements RowSink<PendingWrite> {
     return this.#queue.idle ? this.#inMemory(recordKey) : undefined;
   }
 
+  /** Returns the row that `read` would inspect now, committed or not, if it is in memory. */
+  peekLatest(recordKey: RecordKey): Buffer | undefined {
+    const isLocked = !this.#queue.idle && this.#queue.isLocked(recordKey.id);
+    return isLocked ? undefined : this.#inMemory(recordKey);
+  }
+
   #inMemory(recordKey: RecordKey): Buffer | undefined {
     const row =
       this.#cache.get(recordKey.memoryHash, recordKey.storageKey) ??
