@@ -280,6 +280,7 @@ export class FakeNode {
       health: {
         heartbeat: () => {},
         announceWork: noop,
+        announceBusy: noop,
         refusal: () => this.refusal,
         noRoomError: () => undefined,
         outage: () => this.outage,

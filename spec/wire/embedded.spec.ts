@@ -61,12 +61,9 @@ describe('an embedded node', () => {
     await Promise.all(nodes.splice(0).map((node) => node.stop()));
   });
 
-  it('aborts a script at lua-time-limit, unless the limit is 0', async () => {
+  it('finishes a script that passes lua-time-limit', async () => {
     const node = await startNode({ 'lua-time-limit': 1 });
-    const long = ['EVAL', 'for i = 1, 2e7 do end return 7', '0'];
-    expect(String(await send(node, ...long))).to.match(/ran for more than 1 ms; it was aborted/);
-    expect(await send(node, 'CONFIG', 'SET', 'lua-time-limit', '0')).to.equal('OK');
-    expect(await send(node, ...long)).to.equal(7);
+    expect(await send(node, 'EVAL', 'for i = 1, 2e7 do end return 7', '0')).to.equal(7);
   });
 
   it('is isolated from other nodes in the process and keeps its data across restarts', async () => {

@@ -118,31 +118,6 @@ describe('transactions and scripts in a ring', () => {
     expect(await clientAt(0).lrange('job:99', 0, -1)).to.deep.equal(['99', '99', '99']);
   });
 
-  it('write nothing when an infinite loop exceeds the time limit', async () => {
-    const client = clientAt(0);
-    const endless = "redis.call('set', KEYS[1], 'x') while true do end";
-    const library = `#!lua name=long\nredis.register_function('f', function(KEYS) ${endless} end)`;
-    await client.function('LOAD', library);
-    for (const run of [client.eval(endless, 1, 'long'), client.fcall('f', 1, 'long')]) {
-      expect(String(await run.catch(String))).to.match(/ran for more than \d+ ms; it was aborted/);
-    }
-    expect(await client.exists('long')).to.equal(0);
-  });
-
-  it('write nothing when slow commands exceed the time limit', async () => {
-    const client = clientAt(0);
-    await client.setrange('{slow}bits', 4_000_000, 'x');
-    const limit = (ms: number) =>
-      Promise.all([0, 1, 2].map((at) => clientAt(at).config('SET', 'busy-reply-threshold', ms)));
-    const source =
-      "redis.call('set', KEYS[1], 1) for i = 1, 5000 do redis.call('bitcount', KEYS[2]) end";
-    await limit(50);
-    const reply = await client.eval(source, 2, '{slow}begun', '{slow}bits').catch(String);
-    await limit(5000);
-    expect(reply).to.match(/ran for more than 50 ms; it was aborted/);
-    expect(await client.exists('{slow}begun')).to.equal(0);
-  });
-
   it('write nothing after an uncaught stack overflow or out-of-memory error', async () => {
     const client = clientAt(0);
     const run = (rest: string) =>
@@ -158,20 +133,6 @@ describe('transactions and scripts in a ring', () => {
     expect(await client.get('greedy'), 'a user error with the same text keeps the writes').to.equal(
       '2',
     );
-  });
-
-  it('time out without writing when they loop on KEYS, SCAN or DBSIZE', async () => {
-    const limit = (ms: number) =>
-      Promise.all([0, 1, 2].map((at) => clientAt(at).config('SET', 'busy-reply-threshold', ms)));
-    await limit(200);
-    const replies: unknown[] = [];
-    for (const request of ["'keys', 'none'", "'scan', 0, 'match', 'none'", "'dbsize'"]) {
-      const source = `redis.call('set', KEYS[1], 1) while true do redis.call(${request}) end`;
-      replies.push(await clientAt(0).eval(source, 1, 'asking').catch(String));
-    }
-    await limit(5000);
-    for (const reply of replies) expect(reply).to.match(/ran for more than 200 ms/);
-    expect(await clientAt(0).exists('asking')).to.equal(0);
   });
 
   it('publish nothing from a script that is aborted inside MULTI', async () => {

@@ -27,6 +27,7 @@ import { isKeyword, retainArguments } from '../protocol/arguments.ts';
 import { toErrorReply, wrongArgumentCount } from '../protocol/errors.ts';
 import type { FunctionCache } from '../script-cache/function-cache.ts';
 import type { ScriptCache } from '../script-cache/script-cache.ts';
+import type { BusyScripts } from '../session/busy-scripts.ts';
 import type { ClientPause } from '../session/client-pause.ts';
 import type { QueuedRequest, Session } from '../session/session.ts';
 import type { CommandDeps } from './deps.ts';
@@ -50,6 +51,7 @@ export interface CommandContext {
   readonly canonicalCommands: CommandIndex;
   readonly pause: ClientPause;
   readonly scripts: ScriptCache;
+  readonly busyScripts: BusyScripts;
   readonly functions: FunctionCache;
   readonly notifier: KeyspaceNotifier;
   readonly diagnostics: Diagnostics;

@@ -173,6 +173,8 @@ export interface HealthDeps {
   readonly heartbeat: () => void;
   /** Call this before work on many commands or bytes, so that other members wait for it. */
   announceWork(items: number, bytes: number): void;
+  /** Like `announceWork`, for work of a known duration. */
+  announceBusy(ms: number): void;
   /**
    * True if the process has stalled since the monotonic time `sinceMs`. Requests that waited
    * through a stall must not write, because their clients may have retried on another node.

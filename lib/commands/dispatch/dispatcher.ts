@@ -58,6 +58,7 @@ import { FunctionCache } from '../script-cache/function-cache.ts';
 import { ScriptCache } from '../script-cache/script-cache.ts';
 import { isIndependentScript } from '../scripting/script-queue.ts';
 import { type CommandMetrics, collectCommandMetrics } from '../server/command-metrics.ts';
+import { BusyScripts } from '../session/busy-scripts.ts';
 import { ClientPause } from '../session/client-pause.ts';
 import { KeysInFlight, orderingClassOf } from '../session/keys-in-flight.ts';
 import { isResp2Subscriber, type QueuedRequest, Session } from '../session/session.ts';
@@ -95,6 +96,7 @@ export class Dispatcher implements Dispatch {
   readonly #commands: CommandIndex;
   readonly #canonicalCommands: CommandIndex;
   readonly #pause: ClientPause;
+  readonly #busyScripts: BusyScripts;
   readonly #coverage: SlotCoverageGuard;
   readonly scripts = new ScriptCache();
   readonly functions: FunctionCache;
@@ -117,6 +119,7 @@ export class Dispatcher implements Dispatch {
     this.#canonicalCommands =
       renames.size === 0 ? this.#commands : new CommandIndex(rows, this.statistics);
     this.#pause = new ClientPause(deps.system.timers);
+    this.#busyScripts = new BusyScripts(system.clock);
     this.#coverage = new SlotCoverageGuard({ settings, slotMap: () => cluster.slotMap() });
     this.functions = new FunctionCache(deps.disk.libraryNames);
     this.notifier = new KeyspaceNotifier({
@@ -391,6 +394,10 @@ export class Dispatcher implements Dispatch {
     if (isResp2Subscriber(session) && !whileSubscribed.has(entry.fullName)) {
       return notAllowedWhileSubscribedError(entry.fullName);
     }
+    if (!this.#busyScripts.isEmpty && !entry.row.flags.includes('allow_busy')) {
+      const busy = this.#busyScripts.refusalFor(session);
+      if (busy !== undefined) return busy;
+    }
     const uncovered = this.#coverage.errorFor(session, entry, args);
     if (uncovered !== undefined) return uncovered;
     if (sinceMs !== undefined && entry.mayWrite && this.#deps.health.stalledSince(sinceMs)) {
@@ -465,6 +472,7 @@ export class Dispatcher implements Dispatch {
       canonicalCommands: this.#canonicalCommands,
       pause: this.#pause,
       scripts: this.scripts,
+      busyScripts: this.#busyScripts,
       functions: this.functions,
       notifier: this.notifier,
       diagnostics: this.diagnostics,

@@ -11,6 +11,7 @@ import { argument, isKeyword, OptionReader } from '../protocol/arguments.ts';
 import { wrongSubcommand } from '../protocol/errors.ts';
 import { type CompiledLibrary, findLibraryByFunction } from '../script-cache/function-cache.ts';
 import { createCrossShardRejection } from '../transactions/cross-shard.ts';
+import { killHandler } from './kill-scripts.ts';
 import {
   compileNewLibrary,
   deleteLibraries,
@@ -22,7 +23,7 @@ import {
   storeLibraries,
 } from './libraries.ts';
 import { dumpLibraries, restoreLibraries } from './library-dumps.ts';
-import { parseScriptArguments, runScript, scriptKillHandler } from './run-script.ts';
+import { parseScriptArguments, runScript } from './run-script.ts';
 import { createQueuedScriptHandler } from './script-queue.ts';
 
 function load(call: CommandContext, args: readonly Buffer[]): Promise<Reply> {
@@ -148,7 +149,12 @@ function fcallHandler(isReadOnly: boolean): Handler {
     const scriptArgs = parseScriptArguments(args, isReadOnly, badCount);
     return runScript(
       call,
-      { flags: called.flags, run: (run) => library.run(name, run) },
+      {
+        kind: 'function',
+        flags: called.flags,
+        run: (run) => library.run(name, run),
+        startResumable: () => library.startResumable(name),
+      },
       scriptArgs,
     );
   };
@@ -230,7 +236,7 @@ const functionSubcommands: readonly Command[] = [
     flags: ['noscript', 'allow_busy'],
     summary: 'Kill the function currently in execution',
     syntax: '',
-    handler: scriptKillHandler,
+    handler: killHandler('function'),
   },
   helpSubcommand('scripting', '7.0.0'),
 ];

@@ -2,14 +2,14 @@
  * Runs a script as a transaction. Its commands see each other's writes, and other clients see them
  * atomically. If it needs data that is not in memory, the data is loaded and the script restarts.
  * As in Redis, a script that raises an error keeps its earlier writes. A script that exceeds its
- * time, memory or stack limit is rolled back.
+ * memory or stack limit is rolled back, and one that takes long continues in long-script.ts.
  */
 
 import { isBytes, mapKey } from '../../base/bytes.ts';
 import { peerErrorTexts } from '../../base/error-codes.ts';
 import { notAnInteger, notLoaded, RedisError } from '../../base/errors.ts';
 import { toHashableString } from '../../base/hashable.ts';
-import type { CommandReply, ScriptFlag, ScriptReply, ScriptRun } from '../../redis/lua/host.ts';
+import type { CommandReply, ScriptFlag, ScriptReply } from '../../redis/lua/host.ts';
 import { ScriptMemoryMonitor } from '../../redis/lua/memory-monitor.ts';
 import {
   DoubleReply,
@@ -24,7 +24,7 @@ import type { RedisVersion } from '../../redis/version.ts';
 import { logAclDenial } from '../acl/denials.ts';
 import { checkSessionPermissions, scriptDenialMessage } from '../acl/permissions.ts';
 import type { CommandEntry } from '../core/command.ts';
-import { type CommandContext, type Handler, stableAcrossRetries } from '../core/command.ts';
+import { type CommandContext, stableAcrossRetries } from '../core/command.ts';
 import type { CommandDeps } from '../core/deps.ts';
 import { recordKeyUsage } from '../keyspace/key-usage.ts';
 import { argument, parseClampedInteger } from '../protocol/arguments.ts';
@@ -38,12 +38,13 @@ import {
   currentTransaction,
   runInTransaction,
 } from '../transactions/atomic-handler.ts';
-
-/** An EVAL script or a library function. */
-interface Runnable {
-  readonly flags: ReadonlySet<ScriptFlag> | undefined;
-  run(run: ScriptRun): ScriptReply;
-}
+import {
+  Interruption,
+  LongScript,
+  type ObservedRun,
+  type RunLimits,
+  type Runnable,
+} from './long-script.ts';
 
 interface ScriptArguments {
   readonly keys: readonly Buffer[];
@@ -68,14 +69,6 @@ export function parseScriptArguments(
   if (count < 0) throw new RedisError("ERR Number of keys can't be negative");
   return { keys: args.slice(3, 3 + count), argv: args.slice(3 + count), isReadOnly };
 }
-
-/**
- * SCRIPT KILL and FUNCTION KILL. A script runs within one event-loop tick, so no script can be
- * running when another command is processed.
- */
-export const scriptKillHandler: Handler = () => {
-  throw new RedisError('NOTBUSY No scripts in execution right now.');
-};
 
 /** True if a script with these flags must not start at `maxmemory`. */
 export function requiresRoom(flags: ReadonlySet<ScriptFlag>): boolean {
@@ -103,7 +96,7 @@ export function runScript(
     // The connection inherits the causal contexts that the script saw, unless the script is
     // aborted.
     const seen = contexts?.fork();
-    const reply = toReply(runnable.run(new ScriptExecution(call, runnable, scriptArgs, seen)));
+    const reply = toReply(runOrContinue(call, runnable, scriptArgs, seen));
     if (seen !== undefined) contexts?.adopt(seen);
     return reply;
   };
@@ -111,8 +104,51 @@ export function runScript(
   return currentTransaction(call).attempt(run);
 }
 
+function runOrContinue(
+  call: CommandContext,
+  runnable: Runnable,
+  scriptArgs: ScriptArguments,
+  seen: TrackedContexts | undefined,
+): ScriptReply {
+  const txn = currentTransaction(call);
+  const { stepNumber } = txn;
+  const known = call.busyScripts.isEmpty ? undefined : longScriptAt(call, stepNumber).script;
+  if (known !== undefined)
+    return known.continue(
+      call,
+      runnable,
+      (limits) => new ScriptExecution(call, runnable, scriptArgs, seen, limits),
+    );
+  const limitMs = thresholdMs(call.deps);
+  const run = new ScriptExecution(call, runnable, scriptArgs, seen, { limitMs, mayUseData: true });
+  try {
+    return runnable.run(run);
+  } catch (error) {
+    if (!(error instanceof Interruption)) throw error;
+    const slot = longScriptAt(call, stepNumber);
+    if (slot.script === undefined)
+      call.deps.system.log.warning('a script has passed busy-reply-threshold', { limitMs });
+    slot.script ??= new LongScript(call, runnable, `script ${stepNumber}`, limitMs);
+    return slot.script.pauseAfter(call, run);
+  }
+}
+
+const longScripts = new WeakMap<object, Map<number, { script?: LongScript }>>();
+
+/** Returns the place of the script that begins at this step, in all attempts of the transaction. */
+function longScriptAt(call: CommandContext, stepNumber: number): { script?: LongScript } {
+  const { identity } = currentTransaction(call);
+  const places = longScripts.get(identity) ?? new Map();
+  const place = places.get(stepNumber) ?? {};
+  longScripts.set(identity, places.set(stepNumber, place));
+  return place;
+}
+
 /** The server side of one script execution: runs its commands and enforces its limits. */
-class ScriptExecution implements ScriptRun {
+class ScriptExecution implements ObservedRun {
+  hasWritten = false;
+  hasEffects = false;
+  readonly #limits: RunLimits;
   readonly version: RedisVersion;
   readonly keys: readonly Buffer[];
   readonly argv: readonly Buffer[];
@@ -132,7 +168,10 @@ class ScriptExecution implements ScriptRun {
     { flags }: Runnable,
     { keys, argv, isReadOnly }: ScriptArguments,
     seen: TrackedContexts | undefined,
+    limits: RunLimits,
   ) {
+    this.#limits = limits;
+    this.#memory = limits.memory;
     this.version = redisVersionOf(call.deps);
     this.keys = keys;
     this.argv = argv;
@@ -153,8 +192,16 @@ class ScriptExecution implements ScriptRun {
     return stableAcrossRetries(call, 'seed', () => call.deps.system.random.below(maxSeeds));
   }
 
+  get elapsedMs(): number {
+    return this.#call.deps.system.clock.monotonicMs() - this.#startedAtMs;
+  }
+
   call(args: Buffer[]): CommandReply {
     const entry = this.#call.commands.find(args);
+    if (entry?.fullName !== 'time') {
+      if (!this.#limits.mayUseData) throw new Interruption();
+      this.hasEffects = true;
+    }
     if (entry === undefined) return this.#countError(unknownCommand);
     const refusal =
       checkCommand(entry, args, this.#isReadOnly) ??
@@ -162,6 +209,7 @@ class ScriptExecution implements ScriptRun {
       this.#checkNodeWritable(entry) ??
       this.#checkDiskSpace(entry, args);
     if (refusal !== undefined) return this.#countError(refusal);
+    this.hasWritten ||= entry.writes;
     currentTransaction(this.#call).setScriptCommand(args);
     const { deps, session } = this.#call;
     if (deps.memory.isActive) recordKeyUsage(deps, session, entry, args);
@@ -262,12 +310,10 @@ class ScriptExecution implements ScriptRun {
   }
 
   #enforceTimeLimit(sinceMs: number = this.#startedAtMs): void {
-    const limitMs = thresholdMs(this.#call.deps);
-    if (this.#call.deps.system.clock.monotonicMs() < sinceMs + limitMs) return;
-    throw new RedisError(
-      `ERR the script ran for more than ${limitMs} ms; it was aborted and ${peerErrorTexts.rolledBack}`,
-      'aborted',
-    );
+    const { deps, txn } = this.#call;
+    // A speculative run has its own limits.
+    if (deps.system.clock.monotonicMs() >= sinceMs + this.#limits.limitMs && !txn?.isSpeculative)
+      throw new Interruption();
   }
 
   onResourceExhausted(text: string): never {
@@ -276,6 +322,7 @@ class ScriptExecution implements ScriptRun {
 
   log(level: number, message: string): void {
     const { log } = this.#call.deps.system;
+    this.hasEffects = true;
     if (this.#loggedBytes > maxLogBytes) return;
     this.#loggedBytes += bytesPerLogLine + message.length;
     const line = this.#loggedBytes > maxLogBytes ? logLimitMessage : message;
@@ -377,8 +424,8 @@ function toReply(result: ScriptReply): Reply {
 
 // A command that cannot reply synchronously (KEYS, SCAN) restarts the script with a fresh time
 // limit. That is legitimate for a script that iterates over a database. A script that keeps
-// repeating its requests is assumed to be in an infinite loop, and all its runs share one time
-// limit.
+// repeating its requests is assumed to be in an infinite loop, and all its runs count toward
+// the threshold.
 
 /** Maximum number of distinct requests tracked. This is enough to SCAN millions of keys. */
 const maxWaits = 1000;

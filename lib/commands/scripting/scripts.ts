@@ -13,7 +13,8 @@ import { argument, isKeyword } from '../protocol/arguments.ts';
 import type { CachedScript } from '../script-cache/script-cache.ts';
 import { currentTransaction } from '../transactions/atomic-handler.ts';
 import { createCrossShardRejection } from '../transactions/cross-shard.ts';
-import { parseScriptArguments, runScript, scriptKillHandler } from './run-script.ts';
+import { killHandler } from './kill-scripts.ts';
+import { parseScriptArguments, runScript } from './run-script.ts';
 import { createQueuedScriptHandler } from './script-queue.ts';
 
 const noScript = 'NOSCRIPT No matching script. Please use EVAL.';
@@ -161,7 +162,7 @@ const scriptSubcommands: readonly Command[] = [
     since: '2.6.0',
     summary: 'Kill the script currently in execution',
     syntax: '',
-    handler: scriptKillHandler,
+    handler: killHandler('script'),
   },
   {
     ...common,

@@ -44,6 +44,7 @@ export function contextInTransaction(
     canonicalCommands: call.canonicalCommands,
     pause: call.pause,
     scripts: call.scripts,
+    busyScripts: call.busyScripts,
     functions: call.functions,
     notifier: call.notifier,
     diagnostics: call.diagnostics,

@@ -3,6 +3,7 @@
 import { RedisError } from '../../base/errors.ts';
 import { type CompiledLua, compileLua } from './compiler/compile.ts';
 import { createLuaGlobals, createReadOnlyTable, createStrictTable } from './globals.ts';
+import type { ResumableRun } from './host.ts';
 import {
   type FunctionLibrary,
   type LibraryFunction,
@@ -13,10 +14,11 @@ import {
 } from './host.ts';
 import { loadTimeRedisLibrary, raiseRedisError, redisLibrary } from './redis-library.ts';
 import { decodeLuaString } from './replies.ts';
-import { formatLuaError, runLuaChunk, toLuaStrings } from './run.ts';
+import { formatLuaError, ResumableLuaRun, runLuaChunk, toLuaStrings } from './run.ts';
 import { openScriptSession, withVersionConstants } from './session.ts';
 import { functionNamePattern, invalidNameMessage, parseLibraryShebang } from './shebang.ts';
 import { LuaSyntaxError } from './syntax/lexer.ts';
+import { started } from './values/coroutine.ts';
 import { failCall, toLuaError } from './values/errors.ts';
 import { machine } from './values/machine.ts';
 import { isStringLike, toLuaString } from './values/numbers.ts';
@@ -180,15 +182,17 @@ class LoadedLibrary implements FunctionLibrary {
   readonly name: string;
   readonly functions: ReadonlyMap<string, LibraryFunction>;
   readonly #compiled: CompiledLua;
+  readonly #body: string;
 
   constructor(source: Buffer, checkLimits: () => void) {
     const { name, body } = parseLibraryShebang(source.toString('latin1'));
     this.name = name;
+    this.#body = body;
     this.#compiled = compiled(body);
     openScriptSession({ keys: [], argv: [], seed: 0, checkLimits, call: () => null });
     machine.start(this.#compiled.chunk, { seed: 0 }, checkLimits);
     try {
-      this.functions = this.#register();
+      this.functions = register(this.#compiled);
     } catch (error) {
       throw new RedisError(
         `ERR Error registering functions: ${decodeLuaString(formatLuaError(toLuaError(error)))}`,
@@ -200,31 +204,46 @@ class LoadedLibrary implements FunctionLibrary {
   run(name: string, run: ScriptRun): ScriptReply {
     const keys = Table.fromItems(toLuaStrings(run.keys));
     const argv = Table.fromItems(toLuaStrings(run.argv));
-    const declaredName = this.functions.get(name)?.name;
-    return runLuaChunk(this.#compiled.chunk, declaredName ?? name, run, () => {
-      const called = this.#register(declaredName).get(name);
-      if (called === undefined) throw new Error(`the library has no function ${name}`);
-      return called.callback(keys, argv);
+    return runLuaChunk(this.#compiled.chunk, this.#declaredName(name), run, () =>
+      this.#callback(this.#compiled, name)(keys, argv),
+    );
+  }
+
+  startResumable(name: string): ResumableRun {
+    const code = compiled(this.#body, true);
+    return new ResumableLuaRun(code.chunk, this.#declaredName(name), ({ keys, argv }) => {
+      const args = [keys, argv].map((list) => Table.fromItems(toLuaStrings(list)));
+      return started(this.#callback(code, name), args);
     });
   }
 
-  #register(only?: string): Map<string, Registered> {
-    const found = new Map<string, Registered>();
-    registered = found;
-    targetName = only;
-    try {
-      this.#compiled.main(undefined, undefined)();
-      return found;
-    } finally {
-      registered = undefined;
-      targetName = undefined;
-    }
+  #declaredName(name: string): string {
+    return this.functions.get(name)?.name ?? name;
+  }
+
+  #callback(code: CompiledLua, name: string): LuaFunction {
+    const called = register(code, this.#declaredName(name)).get(name);
+    if (called === undefined) throw new Error(`the library has no function ${name}`);
+    return called.callback;
   }
 }
 
-function compiled(body: string): CompiledLua {
+function register(code: CompiledLua, only?: string): Map<string, Registered> {
+  const found = new Map<string, Registered>();
+  registered = found;
+  targetName = only;
   try {
-    return compileLua(body, '@user_function', globals, { outerGlobals: loadingGlobals });
+    code.main(undefined, undefined)();
+    return found;
+  } finally {
+    registered = undefined;
+    targetName = undefined;
+  }
+}
+
+function compiled(body: string, canYield = false): CompiledLua {
+  try {
+    return compileLua(body, '@user_function', globals, { outerGlobals: loadingGlobals, canYield });
   } catch (error) {
     if (!(error instanceof LuaSyntaxError)) throw error;
     throw new RedisError(`ERR Error compiling function: ${error.message}`);

@@ -96,12 +96,25 @@ export type ScriptFlag = (typeof scriptFlags)[number];
 
 /** A compiled EVAL script. */
 export interface Script {
+  readonly kind: 'script';
   /** SHA-1 of the complete source, in lower-case hex. */
   readonly sha1: string;
   /** Flags from the `#!lua flags=...` line, or undefined if there is no shebang. */
   readonly flags: ReadonlySet<ScriptFlag> | undefined;
   /** Runs the script. Script errors are returned as 'error' replies. */
   run(run: ScriptRun): ScriptReply;
+  startResumable(): ResumableRun;
+}
+
+/** A run that can be suspended, except within `pcall`, a coroutine or a library function. It is slower. */
+export interface ResumableRun {
+  /** True if another script has run during a suspension, which resets the `cjson` settings. */
+  readonly isDisturbed: boolean;
+  /**
+   * Runs until the script ends, or returns undefined once `shouldSuspend` has returned true. Every call
+   * must pass the same keys and arguments. After an exception, the run cannot be resumed.
+   */
+  resume(run: ScriptRun, shouldSuspend: () => boolean): ScriptReply | undefined;
 }
 
 export interface LibraryFunction {
@@ -120,4 +133,5 @@ export interface FunctionLibrary {
   readonly functions: ReadonlyMap<string, LibraryFunction>;
   /** Runs a function. `name` must be in lower case. */
   run(name: string, run: ScriptRun): ScriptReply;
+  startResumable(name: string): ResumableRun;
 }

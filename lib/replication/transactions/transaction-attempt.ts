@@ -132,6 +132,14 @@ export class TransactionAttempt implements Transaction {
     return this.#steps.memoize(`${number} ${kind}`, start, isValid);
   }
 
+  get identity(): object {
+    return this.#steps;
+  }
+
+  get stepNumber(): number {
+    return this.#asked;
+  }
+
   nextCommand(): void {
     this.#asked = (Math.floor(this.#asked / maxSteps) + 1) * maxSteps;
     this.setScriptCommand(noStepCommand);

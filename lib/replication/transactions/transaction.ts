@@ -90,6 +90,10 @@ export interface Transaction {
    * an earlier attempt as long as `isValid` accepts it.
    */
   memoize<T>(kind: string, start: () => MaybePromise<T>, isValid?: (cached: T) => boolean): T;
+  /** The same object in all attempts. */
+  readonly identity: object;
+  /** The number of the next step, which is the same in all attempts that make the same calls. */
+  readonly stepNumber: number;
   /**
    * Marks the start of the next command. Each command numbers its steps separately, because earlier
    * commands may take more steps than in the previous attempt.

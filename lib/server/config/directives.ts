@@ -280,7 +280,8 @@ export const directives: readonly SupportedDirective[] = [
     default: '5000',
     ...integer(0, 2 ** 31 - 1),
     mutable: true,
-    summary: 'Script time limit in milliseconds (`0` disables it).',
+    summary:
+      'Milliseconds after which a running script makes other clients get `BUSY` (`0` disables it).',
   },
   {
     name: 'notify-keyspace-events',

@@ -207,6 +207,7 @@ function createCommandDeps(
     },
     health: {
       heartbeat: () => coordination.heartbeat(),
+      announceBusy: (ms) => coordination.announceBusy(ms),
       announceWork: (items, bytes) => coordination.announceWork(items, bytes),
       refusal: () =>
         founding.refusal ?? servingGuard.current ?? (imports?.isActive ? readOnly : undefined),

@@ -193,7 +193,11 @@ export class Coordination {
   }
 
   announceWork(items: number, bytes: number): void {
-    if (this.isMultiNode) this.#components.transport.announceBusy(estimateWorkMs(items, bytes));
+    this.announceBusy(estimateWorkMs(items, bytes));
+  }
+
+  announceBusy(ms: number): void {
+    if (this.isMultiNode) this.#components.transport.announceBusy(ms);
   }
 
   /** Sends a heartbeat during long synchronous work. See `Leadership`. */

@@ -79,7 +79,7 @@ export class LocalTransactionHarness {
       layout: () => 1,
       partitions: 1024,
       records: replica.staging,
-      nowMs: () => this.harness.system.clock.wallMs(),
+      nowMs: () => time.wallMs,
       locator,
       mac: (bytes) => bytes,
       counter: (index) => store.counter(index),

@@ -15,6 +15,7 @@ import { ExpressionEmitter } from './expressions.ts';
 import type { SourceMarkers } from './source-markers.ts';
 
 const takeFuel = 'if(--m.fuel<0)refuel();';
+const suspendIfWanted = 'if(m.wantsSuspension&&m.mayPause&&!m.coroutine)yield;';
 /** Fixed stack cost of a function call, in words. */
 const wordsPerFunction = 24;
 /** Fixed stack cost of a function compiled as a generator, including the frames that drive it. */
@@ -32,6 +33,8 @@ export interface EmitterContext {
 }
 
 export class StatementEmitter extends ExpressionEmitter {
+  /** The code that begins each function and each iteration of a loop. */
+  readonly #checkpoint: string;
   readonly #main: FunctionNode;
   readonly #globals: Table;
   protected owner: FunctionNode;
@@ -44,6 +47,7 @@ export class StatementEmitter extends ExpressionEmitter {
 
   constructor(main: FunctionNode, { constants, markers, globals, canYield }: EmitterContext) {
     super(constants, markers, canYield);
+    this.#checkpoint = canYield ? takeFuel + suspendIfWanted : takeFuel;
     this.#main = main;
     this.owner = main;
     this.#globals = globals;
@@ -69,7 +73,7 @@ export class StatementEmitter extends ExpressionEmitter {
     const head = [
       this.#stackWords === undefined
         ? ''
-        : `${takeFuel}if((m.depth+=${this.#stackWords})>depthMax)${this.at(node.line)}overflow();`,
+        : `${this.#checkpoint}if((m.depth+=${this.#stackWords})>depthMax)${this.at(node.line)}overflow();`,
       `let ${['r', ...names].join()};`,
       node.arg?.isUsed ? `let v${node.arg.id}${node.usesRest ? '' : '=argOf(rest)'};` : '',
     ].join('');
@@ -117,13 +121,13 @@ export class StatementEmitter extends ExpressionEmitter {
       case 'if':
         return this.#if(statement);
       case 'while':
-        return `while(${this.test(statement.test)}){${takeFuel}${this.#block(statement.body)}}`;
+        return `while(${this.test(statement.test)}){${this.#checkpoint}${this.#block(statement.body)}}`;
       case 'repeat': {
         const body = this.#block(statement.body);
         const exitTest = endsInReturn(statement.body)
           ? ''
           : `if(${this.test(statement.test)})break;`;
-        return `for(;;){${takeFuel}${body}${exitTest}}`;
+        return `for(;;){${this.#checkpoint}${body}${exitTest}}`;
       }
       case 'do':
         return `{${this.#block(statement.body)}}`;
@@ -262,7 +266,7 @@ export class StatementEmitter extends ExpressionEmitter {
     const test = step === undefined ? `(${stride}>0?${up}:${down})` : step > 0 ? up : down;
     const own = variable.isAssigned ? `let v${variable.id}=${counter};` : '';
     const loop = `for(let ${head.join()};${test};${counter}+=${stride})`;
-    return `${loop}{${takeFuel}${own}${this.#block(body)}}`;
+    return `${loop}{${this.#checkpoint}${own}${this.#block(body)}}`;
   }
 
   #forIn({ variables, values, body, line }: Of<'for in'>): string {
@@ -274,7 +278,7 @@ export class StatementEmitter extends ExpressionEmitter {
       return `v${id}=${steps}.${value}`;
     });
     const head = `const ${steps}=${this.#traversal(values)};${steps}.${next}next();`;
-    return `for(${head}){${takeFuel}let ${parts.join()};${this.#block(body)}}`;
+    return `for(${head}){${this.#checkpoint}let ${parts.join()};${this.#block(body)}}`;
   }
 
   #traversal(values: readonly Expression[]): string {

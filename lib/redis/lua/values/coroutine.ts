@@ -85,7 +85,7 @@ function failYield(): never {
 /** Implements coroutine.yield. */
 export const coroutineYield: LuaFunction = () => failYield();
 coroutineYield.generator = function* (...args) {
-  return machine.mayPause ? yield args : failYield();
+  return machine.mayPause && machine.coroutine !== undefined ? yield args : failYield();
 };
 
 /** Do not rename: `call-stack.ts` finds this frame by name. */

@@ -46,6 +46,8 @@ class Machine {
   nested = 0;
   /** True if every frame between `resume` and the running code can yield. */
   mayPause = false;
+  /** True if a resumable run must be suspended as soon as it can (run.ts). */
+  wantsSuspension = false;
   checkLimits: () => void = () => {};
 
   start(chunk: LuaChunk, seedSource: Machine['seedSource'], checkLimits: () => void): void {
@@ -60,6 +62,7 @@ class Machine {
     this.coroutine = undefined;
     this.nested = 0;
     this.mayPause = false;
+    this.wantsSuspension = false;
     this.checkLimits = checkLimits;
   }
 }
