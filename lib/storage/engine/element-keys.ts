@@ -26,7 +26,13 @@ import { StoreError } from '../../base/errors.ts';
 import { segmentsKind } from '../../model/causal/record.ts';
 import { dotBytes, readDot, writeDots } from '../../model/causal/record-codec.ts';
 import type { Dot } from '../../model/causal/version-vector.ts';
-import { keyFamilies, keySuccessor, prefixUpperBound, topLevelKeyLength } from './keys.ts';
+import {
+  keyFamilies,
+  keyLengthOffset,
+  keySuccessor,
+  prefixUpperBound,
+  topLevelKeyLength,
+} from './keys.ts';
 import type { KeyRange } from './storage.ts';
 
 /** These codes are stored on disk. Add new ones, but never change existing ones. */
@@ -122,7 +128,8 @@ export function collectionKeyOf(elementKey: Buffer): Buffer {
  * undefined for any other key, including a malformed one.
  */
 export function parentKeyOf(key: Buffer): Buffer | undefined {
-  if (key[0] !== keyFamilies.data) return undefined;
+  // The bounds of a range of slots are too short to be keys.
+  if (key[0] !== keyFamilies.data || key.length <= keyLengthOffset) return undefined;
   try {
     const length = topLevelKeyLength(key);
     return length < key.length ? key.subarray(0, length) : undefined;

@@ -68,7 +68,7 @@ export type TimeIndexKind = CleanupIndexKind | 'fields';
 
 /** In a data key, the slot, hash32 and db are at fixed offsets after the family byte. */
 const dbOffset = 7;
-const keyLengthOffset = 8;
+export const keyLengthOffset = 8;
 const numberedBytes = 7;
 
 /** The fixed-size fields that determine where a data key sorts. */
