@@ -29,6 +29,11 @@ export class LinkedMap<K, V> {
     return this.#oldest;
   }
 
+  /** In no particular order. */
+  entries(): IterableIterator<Entry<K, V>> {
+    return this.#links.values();
+  }
+
   has(key: K): boolean {
     return this.#links.has(key);
   }

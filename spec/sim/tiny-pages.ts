@@ -6,6 +6,7 @@ import type { IndexLimits } from '../../lib/storage/replica/indexes/index-manage
 export function tinyIndexLimits(random: Pick<Random, 'below'>): IndexLimits {
   return {
     maxSmallElements: random.below(4),
+    maxBulkBytes: 400,
     maxSmallBytes: 200,
     maxPageEntries: 3 + random.below(8),
     maxPageBytes: 100 + random.below(400),

@@ -92,7 +92,7 @@ export async function storeSnapshotChunks(
   { deps, session }: CommandContext,
   { db, key }: DatabaseKey,
   snapshot: Dot,
-  { chunks: writer, whenReadable }: CopyDestination,
+  { chunks: writer, whenReadable, whenWritten }: CopyDestination,
   steps: Iterator<void>,
 ): Promise<void> {
   const { transactions } = deps.keyspace;
@@ -100,18 +100,20 @@ export async function storeSnapshotChunks(
   const { w } = session;
   let first = 0;
   let isDone = false;
-  let readable: PromiseLike<void> | undefined;
+  let pause: PromiseLike<void> | undefined;
   function* untilFull(): Generator<void> {
     while (!isDone && writer.readyCount < chunksPerMessage) {
-      readable = whenReadable();
-      if (readable !== undefined) return;
+      pause = whenReadable();
+      if (pause !== undefined) return;
       isDone = steps.next().done === true;
+      pause = whenWritten();
+      if (pause !== undefined) return;
       yield;
     }
   }
   while (!isDone) {
     await runTimeSliced(untilFull(), system);
-    if (readable !== undefined) await readable;
+    if (pause !== undefined) await pause;
     const chunks = writer.take();
     if (chunks.length === 0) continue;
     await transactions.run({ keys: [], w }, (txn) =>

@@ -1,7 +1,7 @@
 /** The state of running DYN.DUMP and DYN.RESTORE commands, which handle a large value in pieces. */
 import { RedisError } from '../../base/errors.ts';
 import { LinkedMap } from '../../base/linked-map.ts';
-import type { System } from '../../base/runtime/interfaces.ts';
+import type { System, Timer } from '../../base/runtime/interfaces.ts';
 
 /** A transfer that is idle for this long has been abandoned. */
 const idleMs = 60_000;
@@ -39,12 +39,13 @@ interface Entry {
 }
 
 export class ValueTransfers {
-  readonly #system: Pick<System, 'clock' | 'random'>;
+  readonly #system: Pick<System, 'clock' | 'random' | 'timers'>;
   readonly #nodeId: string;
   /** The least recently used comes first. */
   readonly #entries = new LinkedMap<number, Entry>();
+  #timer: Timer | undefined;
 
-  constructor(system: Pick<System, 'clock' | 'random'>, nodeId: string) {
+  constructor(system: Pick<System, 'clock' | 'random' | 'timers'>, nodeId: string) {
     this.#system = system;
     this.#nodeId = nodeId;
   }
@@ -57,7 +58,15 @@ export class ValueTransfers {
   add(keyId: string, transfer: object): number {
     const id = this.#system.random.u48();
     this.#entries.set(id, { keyId, transfer, usedAtMs: this.#expire() });
+    this.#timer ??= this.#system.timers.every(idleMs, () => this.#expire());
     return id;
+  }
+
+  /** Returns the running transfers of a class. */
+  all<T>(type: abstract new (...args: never[]) => T): readonly T[] {
+    return [...this.#entries.entries()].flatMap(({ value: { transfer } }) =>
+      transfer instanceof type ? [transfer] : [],
+    );
   }
 
   /** Throws unless the key has a running transfer with this ID and class. */
@@ -72,6 +81,9 @@ export class ValueTransfers {
 
   delete(id: number): void {
     this.#entries.delete(id);
+    if (this.#entries.oldest !== undefined) return;
+    this.#timer?.cancel();
+    this.#timer = undefined;
   }
 
   /** Returns the current time. */
@@ -79,7 +91,7 @@ export class ValueTransfers {
     const nowMs = this.#system.clock.monotonicMs();
     const entries = this.#entries;
     while (entries.oldest !== undefined && nowMs - entries.oldest.value.usedAtMs > idleMs)
-      entries.delete(entries.oldest.key);
+      this.delete(entries.oldest.key);
     return nowMs;
   }
 }

@@ -5,14 +5,16 @@
 
 import { notLoaded, RedisError } from '../../base/errors.ts';
 import type { Dot } from '../../model/causal/version-vector.ts';
+import { BulkInsert } from '../../model/collections/bulk-insert.ts';
 import type { CopyDestination } from '../../model/collections/elements-copy.ts';
 import { noExpireCondition } from '../../model/strings/update.ts';
 import type { RdbCollection } from '../../redis/rdb/value.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
-import type { SnapshotChunks } from '../../replication/transactions/transaction.ts';
+import type { SnapshotChunks, Transaction } from '../../replication/transactions/transaction.ts';
 import { databaseKeyId } from '../../replication/transactions/transaction.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
 import { elementsAt, installSnapshot } from '../collections/elements.ts';
+import { storeSnapshotChunks } from '../collections/snapshot-writes.ts';
 import {
   type Command,
   type CommandContext,
@@ -37,6 +39,9 @@ class PiecewiseRestore {
   readonly kind: ElementKind;
   readonly dot: Dot;
   readonly destination: CopyDestination;
+  /** Resolves when the buffered elements have been inserted. */
+  flushing: Promise<void> | undefined;
+  readonly #bulk: BulkInsert;
   readonly #startedAtMs: number;
   #pieces = 0;
   /** The number of list items or stream entries so far. */
@@ -54,6 +59,7 @@ class PiecewiseRestore {
     this.kind = kind;
     this.dot = target.newSnapshotId();
     this.destination = target.newDestination(call.deps.bulkLimits.chunkBytes);
+    this.#bulk = new BulkInsert(this.destination.into);
     txn.revert(mark);
     if (txn.isSpeculative) throw notLoaded;
     this.#startedAtMs = wallMsOf(call);
@@ -71,6 +77,7 @@ class PiecewiseRestore {
     if (wallMsOf(call) - this.#startedAtMs > maxDurationMs)
       throw new RedisError('ERR restoring one key may take at most 55 minutes');
     const isUsable = !this.#isBroken && into.paged?.pager.isClosed !== true;
+    this.#requireDistinct();
     if (isUsable && position === this.#pieces - 1) return this.#latest;
     if (!isUsable || position !== this.#pieces) throw new RedisError(expiredCursorMessage);
     if (value.type !== this.kind) throw new RedisError(`${badData}: the pieces differ in type`);
@@ -78,9 +85,10 @@ class PiecewiseRestore {
     const preceding = { count: this.#length, sinceMs: this.#startedAtMs };
     for (const [name, text] of fromRdbCollection(call, value, preceding).elements) {
       if (this.kind === 'stream' && name === streamMetadataName && !isLast) continue;
-      if (into.set(name, text) !== undefined) throw new RedisError(`${badData}: duplicate element`);
+      this.#bulk.add(name, text);
       chunks.add(name, text);
     }
+    this.#requireDistinct();
     chunks.end();
     attach();
     this.#isBroken = false;
@@ -90,6 +98,28 @@ class PiecewiseRestore {
     const first = this.#latest.first + this.#latest.chunks.length;
     this.#latest = { snapshot: this.dot, first, chunks: chunks.take() };
     return this.#latest;
+  }
+
+  /** Starts to insert the buffered elements after the last piece, or if all restores together hold too many. */
+  flushIfDue(call: CommandContext, key: Buffer, isLast: boolean): void {
+    const { destination, dot } = this;
+    if (this.#bulk.bytes === 0) return;
+    const restores = call.deps.disk.transfers.all(PiecewiseRestore);
+    const bytes = restores.reduce((sum, restore) => sum + restore.#bulk.bytes, 0);
+    if (!isLast && bytes <= destination.into.limits.maxBulkBytes) return;
+    const to = { db: call.session.db, key: Buffer.from(key) };
+    this.flushing = storeSnapshotChunks(call, to, dot, destination, this.#bulk.flush())
+      .catch((error: unknown) => {
+        this.#isBroken = true;
+        throw error;
+      })
+      .finally(() => {
+        this.flushing = undefined;
+      });
+  }
+
+  #requireDistinct(): void {
+    if (this.#bulk.hasDuplicates) throw new RedisError(`${badData}: duplicate element`);
   }
 }
 
@@ -124,14 +154,20 @@ const restore: Handler = (call, args) => {
       }))
     : parseTransferCursor(cursor);
   const transfer = transfers.get(keyId, id, PiecewiseRestore);
-  // Each call returns the cached result of an earlier wait, or aborts the run to wait again.
-  const readable = transfer.destination.whenReadable();
-  while (readable !== undefined) txn.memoize('readable', () => readable);
-  txn.storeChunks(db, key, transfer.add(call, position, value, ending !== undefined));
+  waitFor(txn, transfer.flushing ?? transfer.destination.whenReadable());
+  const chunks = transfer.add(call, position, value, ending !== undefined);
+  transfer.flushIfDue(call, key, ending !== undefined);
+  waitFor(txn, transfer.flushing);
+  txn.storeChunks(db, key, chunks);
   if (ending === undefined) return transfers.formatCursor({ id, position: position + 1 });
   txn.onCommit(() => transfers.delete(id));
   return install(call, key, transfer, ending);
 };
+
+/** Each `memoize` returns the cached result of an earlier wait, or aborts the run to wait again. */
+function waitFor(txn: Transaction, event: PromiseLike<void> | undefined): void {
+  while (event !== undefined) txn.memoize('wait', () => event);
+}
 
 function install(
   call: CommandContext,

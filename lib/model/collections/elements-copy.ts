@@ -3,6 +3,7 @@
  * source keeps changing, and tracks which elements changed in the meantime.
  */
 
+import { BulkInsert } from './bulk-insert.ts';
 import type { ChunkWriter } from './chunks.ts';
 import { type Elements, maxTrackedChanges } from './elements.ts';
 import { noSelection, type Selection, unselectedBatches } from './selection.ts';
@@ -17,14 +18,17 @@ export function* buildChunkedCollection(
   destination: CopyDestination,
 ): Generator<void> {
   const { into, attach } = destination;
+  const bulk = new BulkInsert(into);
   let count = 0;
   for (const [name, value] of elements) {
-    into.put(name, value);
+    bulk.add(name, value);
     count += 1;
     if (count % elementsPerStep !== 0) continue;
     attach();
     yield;
+    if (bulk.isFull) yield* bulk.flush();
   }
+  yield* bulk.flush();
   // Encode in a second pass, because the input may contain duplicate names.
   yield* encodeChunks(destination);
 }
@@ -47,6 +51,8 @@ export interface CopyDestination {
   attach(): void;
   /** Returns a promise if reading a page would fail now, which would void the copy. */
   whenReadable(): PromiseLike<void> | undefined;
+  /** Returns a promise if too many pages await their write. */
+  whenWritten(): PromiseLike<void> | undefined;
 }
 
 export class ElementsCopy {
@@ -64,16 +70,19 @@ export class ElementsCopy {
   *run(): Generator<void> {
     const source = this.#source;
     const { into, chunks, attach } = this.destination;
+    const bulk = new BulkInsert(into);
     source.watch(this.#changed);
     for (const elements of unselectedBatches(source, this.#skipped)) {
       for (const { name, value } of elements) {
         chunks.add(name, value);
-        into.put(name, value);
+        bulk.add(name, value);
       }
       attach();
       yield;
+      if (bulk.isFull) yield* bulk.flush();
     }
     chunks.end();
+    yield* bulk.flush();
   }
 
   /**

@@ -39,7 +39,7 @@ const noWatchers: readonly Set<string>[] = [];
 export class Elements {
   readonly #layout: ElementLayout;
   readonly #seed: number;
-  readonly #limits: PageLimits;
+  readonly limits: PageLimits;
   readonly #hasStoredValues: boolean;
   #store: SmallStore | PagedStore;
   /** Sets that collect the names of changed elements; see `watch`. */
@@ -55,7 +55,7 @@ export class Elements {
   ) {
     this.#layout = layout;
     this.#seed = seed;
-    this.#limits = limits;
+    this.limits = limits;
     this.#hasStoredValues = hasStoredValues;
     this.#store = state ? new PagedStore(this.#pagedOptions(), state) : new SmallStore(seed);
   }
@@ -97,7 +97,7 @@ export class Elements {
 
   /** True if one more element of this size would not move the collection to pages. */
   staysSmallWith(bytes: number): boolean {
-    const { maxSmallBytes, maxSmallElements } = this.#limits;
+    const { maxSmallBytes, maxSmallElements } = this.limits;
     const { size, textBytes } = this.#store;
     return (
       this.paged === undefined && size < maxSmallElements && textBytes + bytes <= maxSmallBytes
@@ -169,7 +169,7 @@ export class Elements {
       if (changed.size > maxTrackedChanges) this.unwatch(changed);
     }
     const store = this.#store;
-    const { maxSmallBytes, maxSmallElements } = this.#limits;
+    const { maxSmallBytes, maxSmallElements } = this.limits;
     const isSmall = store instanceof SmallStore;
     if (!isSmall || (store.size <= maxSmallElements && store.textBytes <= maxSmallBytes)) return;
     this.#store = new PagedStore(this.#pagedOptions());
@@ -178,7 +178,7 @@ export class Elements {
 
   #pagedOptions(): PagedStoreOptions {
     const hasStoredValues = this.#hasStoredValues;
-    return { layout: this.#layout, limits: this.#limits, seed: this.#seed, hasStoredValues };
+    return { layout: this.#layout, limits: this.limits, seed: this.#seed, hasStoredValues };
   }
 
   /**

@@ -32,6 +32,8 @@ export interface PageLimits extends PageSize {
   readonly maxSmallBytes: number;
   /** Longer values are left out of pages if they are stored elsewhere. At least `previewBytes`. */
   readonly maxInlineBytes: number;
+  /** The memory in which a bulk insert sorts its elements (bulk-insert.ts). */
+  readonly maxBulkBytes: number;
 }
 
 export const defaultPageLimits: PageLimits = {
@@ -40,6 +42,7 @@ export const defaultPageLimits: PageLimits = {
   maxPageEntries: 128,
   maxPageBytes: 4096,
   maxInlineBytes: 128,
+  maxBulkBytes: 96 * 1024 * 1024,
 };
 
 export interface PagedStoreOptions {
@@ -89,12 +92,12 @@ export class PagedStore implements ElementStore {
   readonly primary: CountedTree;
   textBytes: number;
   readonly byValue: CountedTree;
-  readonly #layout: ElementLayout;
+  readonly layout: ElementLayout;
   readonly #seed: number;
 
   constructor(options: PagedStoreOptions, state: Omit<PagedState, 'seed'> = emptyState) {
     const { layout, limits } = options;
-    this.#layout = layout;
+    this.layout = layout;
     this.#seed = options.seed;
     this.primary = new CountedTree(this.pager, primaryFormat(options), limits, state.primary);
     this.byValue = new CountedTree(this.pager, valueFormat, limits, state.byValue);
@@ -151,13 +154,24 @@ export class PagedStore implements ElementStore {
     return value === undefined ? undefined : { name, value };
   }
 
+  /** Like `put`, but leaves it to the caller to fill `byValue`. Returns true if the name existed. */
+  putPrimary(name: string, value: string): boolean {
+    return this.#putPrimary(name, value) !== undefined;
+  }
+
   #put(name: string, value: string): PageValue | undefined {
+    const before = this.#putPrimary(name, value);
+    if (before === value) return before;
+    const sortKey = this.layout.sortKeyOf(value);
+    if (sortKey !== undefined) this.byValue.put(name, sortKey);
+    return before;
+  }
+
+  #putPrimary(name: string, value: string): PageValue | undefined {
     const before = this.primary.put(name, value);
     if (before === value) return before;
     if (before !== undefined) this.#onRemoved(name, before);
     this.textBytes += name.length + value.length;
-    const sortKey = this.#layout.sortKeyOf(value);
-    if (sortKey !== undefined) this.byValue.put(name, sortKey);
     return before;
   }
 
@@ -169,7 +183,7 @@ export class PagedStore implements ElementStore {
 
   #onRemoved(name: string, value: PageValue): void {
     this.textBytes -= name.length + value.length;
-    const sortKey = this.#layout.sortKeyOf(typeof value === 'string' ? value : value.preview);
+    const sortKey = this.layout.sortKeyOf(typeof value === 'string' ? value : value.preview);
     if (sortKey !== undefined) this.byValue.remove(name, sortKey);
   }
 
@@ -179,14 +193,14 @@ export class PagedStore implements ElementStore {
 
   ranked(order: ElementOrder): RankIndex {
     if (order === 'value') return this.byValue;
-    assert(this.#layout.primaryOrder === 'name', 'this type of collection has no name order');
+    assert(this.layout.primaryOrder === 'name', 'this type of collection has no name order');
     return this.primary;
   }
 
   /** A page never ends between names with the same hash. */
   page(from: number, count: number): ElementPage {
     const { primary } = this;
-    assert(this.#layout.primaryOrder === 'hash', 'this type of collection has no hash order');
+    assert(this.layout.primaryOrder === 'hash', 'this type of collection has no hash order');
     const first = primary.rankOfKey(from, '', '');
     const last = primary.nameAt(first + count - 1);
     const next = last === undefined ? 0 : primary.format.prefixOf(last, '') + 1;

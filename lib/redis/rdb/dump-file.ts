@@ -35,7 +35,7 @@ import {
 import { skipKeyMetadata, skipModule, UnsupportedValue } from './extensions.ts';
 import { RdbReader } from './rdb-reader.ts';
 import { RdbWriter } from './rdb-writer.ts';
-import { canSplit, type ValuePiece, ValueSplitter } from './value-splitter.ts';
+import { canSplit, startsWithCount, type ValuePiece, ValueSplitter } from './value-splitter.ts';
 
 const magic = 'REDIS';
 const headerPattern = /^(?:REDIS\d|VALKEY)(\d{3})$/;
@@ -293,6 +293,7 @@ function valueError(key: Buffer, { message }: CodecError): CodecError {
 
 /** A collection that is known to be larger than this is split, if the caller allows it. */
 export const defaultSplitBytes: number = 4 * 1024 * 1024;
+const maxUnsplitItems = 20_000;
 /** A larger part is treated as corruption. */
 const maxPartBytes = 2 ** 30;
 
@@ -377,7 +378,7 @@ export class DumpFileReader {
     if (this.#splitting !== undefined) return this.#readPiece(reader, next);
     const code = this.#buffer[reader.at] ?? 0;
     const isValkey = this.#version === valkeyVersion;
-    if (this.#isLarge && canSplit(code, isValkey)) {
+    if (canSplit(code, isValkey) && (this.#isLarge || this.#hasManyItems(code))) {
       reader.byte();
       this.#splitting = {
         key: Buffer.from(reader.string()),
@@ -388,6 +389,14 @@ export class DumpFileReader {
     if (this.#version !== undefined) return readPart(reader, next, this.#version);
     this.#version = parseVersion(reader.bytes(rdbHeaderBytes));
     return { next };
+  }
+
+  /** Such a value would take too long to decode at once, whatever its size. */
+  #hasManyItems(code: number): boolean {
+    if (this.#splitBytes === Number.POSITIVE_INFINITY || this.#version === undefined) return false;
+    const reader = new PartReader(this.#buffer, this.#buffer.length, this.#at + 1);
+    reader.string();
+    return startsWithCount(code) && reader.length() > maxUnsplitItems;
   }
 
   #readPiece(reader: RdbReader, next: KeyContext): Step {

@@ -47,6 +47,10 @@ export function canSplit(code: number, isValkey: boolean): boolean {
   return code in itemSkippers || code in streamEncodings;
 }
 
+export function startsWithCount(code: number): boolean {
+  return code in itemSkippers;
+}
+
 export interface ValuePiece {
   /** A DUMP payload. */
   readonly piece: Buffer;

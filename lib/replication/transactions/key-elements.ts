@@ -591,6 +591,7 @@ export class KeyElements {
       chunks: new ChunkWriter(kind, chunkBytes),
       attach: () => indexes?.attach(target),
       whenReadable: () => indexes?.whenReadable(),
+      whenWritten: () => indexes?.whenWritten(),
     };
   }
 

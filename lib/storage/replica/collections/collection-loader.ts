@@ -202,10 +202,12 @@ export class CollectionLoader {
     const collection = this.#collection;
     const { storageKey } = this.#meta;
     for (const snapshot of collection.snapshots) {
-      await this.#readRows(chunkRange(storageKey, snapshot), chunksPerPage, (rows) =>
-        runInSlices(loadChunks(collection, snapshot, rows)),
-      );
+      await this.#readRows(chunkRange(storageKey, snapshot), chunksPerPage, async (rows) => {
+        await runInSlices(loadChunks(collection, snapshot, rows));
+        if (collection.bufferedChunks?.isFull === true) await this.#flushChunks();
+      });
     }
+    if (collection.bufferedChunks !== undefined) await this.#flushChunks();
     if (collection.snapshots.length === 0) collection.unpack();
     let count = 0;
     const loadRows = (rows: readonly StorageEntry[]): void => {
@@ -227,6 +229,24 @@ export class CollectionLoader {
     // The row may have removed or changed an element of a snapshot or pack, which must not return.
     if (this.#deps.isOnlyDataHolder())
       for (const key of this.#corruptKeys) collection.discardElement(key, storageKey.length);
+  }
+
+  /** Inserts the buffered elements of chunks, and pauses whenever pages must be written. */
+  async #flushChunks(): Promise<void> {
+    const steps = this.#collection.bufferedChunks?.flush();
+    let isDone = false;
+    let pause: PromiseLike<void> | undefined;
+    const untilPause = function* (this: CollectionLoader): Generator<void> {
+      do {
+        isDone = this.#isInvalid || steps?.next().done !== false;
+        pause = this.#indexes.whenWritten();
+        yield;
+      } while (!isDone && pause === undefined);
+    };
+    while (!isDone) {
+      await this.#deps.runInSlices(untilPause.call(this));
+      await pause;
+    }
   }
 
   /** Passes the intact rows of a range to `take`, one page at a time. Returns true if `isEnd` stopped it. */

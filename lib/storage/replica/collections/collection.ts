@@ -273,6 +273,11 @@ export class Collection implements IndexOwner {
     for (const { bytes } of siblings) yield* this.#snapshotLoader.loadChunk(snapshot, bytes);
   }
 
+  /** The elements that `loadChunk` has buffered. */
+  get bufferedChunks(): Pick<BaseSnapshotLoader, 'flush' | 'isFull'> | undefined {
+    return this.#snapshotLoader;
+  }
+
   /** Populates an empty collection with the elements of a base snapshot. */
   installSnapshot(kind: number, elements: Elements, snapshot: Dot): void {
     this.#kinds = { kind, elements, next: undefined };

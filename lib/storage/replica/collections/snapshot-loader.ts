@@ -18,6 +18,7 @@ import {
   emptyVersionVector,
   type VersionVector,
 } from '../../../model/causal/version-vector.ts';
+import { BulkInsert } from '../../../model/collections/bulk-insert.ts';
 import { chunkKind, decodeChunk } from '../../../model/collections/chunks.ts';
 import type { Elements } from '../../../model/collections/elements.ts';
 import { addsToSnapshot, winningElementSibling } from '../../records/element-values.ts';
@@ -26,6 +27,7 @@ interface LoadedSnapshot {
   readonly dot: Dot;
   readonly kind: number;
   readonly elements: Elements;
+  readonly bulk: BulkInsert;
 }
 
 /** Number of elements processed between yields. */
@@ -41,15 +43,24 @@ export class BaseSnapshotLoader {
   }
 
   get bytes(): number {
-    return this.snapshots.reduce((sum, { elements }) => sum + elements.bytes, 0);
+    return this.snapshots.reduce((sum, { bulk, elements }) => sum + bulk.bytes + elements.bytes, 0);
+  }
+
+  get isFull(): boolean {
+    return this.snapshots.some(({ bulk }) => bulk.isFull);
+  }
+
+  /** Inserts the elements of the chunks so far. Needed if `isFull`, and before `applyRow`. */
+  *flush(): Generator<void> {
+    for (const { bulk } of this.snapshots) yield* bulk.flush();
   }
 
   /** Decodes a chunk into its snapshot, yielding periodically. */
   *loadChunk(dot: Dot, chunk: Buffer): Generator<void> {
-    const { elements } = this.#find(dot) ?? this.#addSnapshot(dot, chunkKind(chunk));
+    const { bulk } = this.#find(dot) ?? this.#addSnapshot(dot, chunkKind(chunk));
     let count = 0;
     for (const { name, value } of decodeChunk(chunk)) {
-      elements.put(name, value);
+      bulk.add(name, value);
       count += 1;
       if (count % stepElements === 0) yield;
     }
@@ -61,7 +72,8 @@ export class BaseSnapshotLoader {
   }
 
   #addSnapshot(dot: Dot, kind: number): LoadedSnapshot {
-    const loaded = { dot, kind, elements: this.#newElements(kind) };
+    const elements = this.#newElements(kind);
+    const loaded = { dot, kind, elements, bulk: new BulkInsert(elements) };
     this.snapshots.push(loaded);
     this.snapshots.sort((a, b) => a.dot.timestamp - b.dot.timestamp || a.dot.actor - b.dot.actor);
     return loaded;

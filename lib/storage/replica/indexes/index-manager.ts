@@ -6,6 +6,7 @@
 import { emptyBytes, readLatin1 } from '../../../base/bytes.ts';
 import { noop } from '../../../base/maybe-promise.ts';
 import type { System } from '../../../base/runtime/interfaces.ts';
+import { yieldToEventLoop } from '../../../base/runtime/time-slicing.ts';
 import { Worker } from '../../../base/runtime/worker.ts';
 import type { Elements } from '../../../model/collections/elements.ts';
 import { defaultPageLimits, type PageLimits } from '../../../model/collections/paged-store.ts';
@@ -139,6 +140,12 @@ export class IndexManager {
   whenReadable(): Promise<void> | undefined {
     const { store } = this.#deps;
     return store.isAvailable ? undefined : store.available().catch(noop);
+  }
+
+  /** Like `throttle`, but may be called in a transaction. Returns undefined if there is no need to wait. */
+  whenWritten(): PromiseLike<void> | undefined {
+    if (!this.cache.isOverfull) return undefined;
+    return yieldToEventLoop(this.#deps.system.timers).then(() => this.throttle());
   }
 
   /** Waits while there are too many unwritten pages. For tasks that fill collections. */
