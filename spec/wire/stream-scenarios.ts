@@ -205,6 +205,13 @@ export const streamEntryScenarios: { readonly [title: string]: string } = {
     XLEN a
     XTRIM a MAXLEN ~ 0
     CONFIG SET stream-node-max-entries 100`,
+  'approximate trimming takes shorter steps over long entries': `
+    ${Array.from({ length: 30 }, (_, at) => `XADD a MAXLEN ~ 10 ${at + 1}-0 n ${'x'.repeat(900)}\nXLEN a`).join('\n')}
+    XTRIM a MAXLEN ~ 3
+    CONFIG SET stream-node-max-bytes 0
+    ${Array.from({ length: 30 }, (_, at) => `XADD b MAXLEN ~ 10 ${at + 1}-0 n ${'x'.repeat(900)}`).join('\n')}
+    XLEN b
+    CONFIG SET stream-node-max-bytes 4096`,
   'XREAD and XREADGROUP cannot block in scripts': raw`
     XADD a 1-1 n 1
     EVAL "return redis.call('xread', 'STREAMS', 'a', '0')" 0

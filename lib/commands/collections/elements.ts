@@ -30,6 +30,7 @@ import {
   currentTransaction,
 } from '../transactions/atomic-handler.ts';
 import { keyOperation } from '../transactions/key-operations.ts';
+import { redisEncodingOf } from './encodings.ts';
 import { mapWithHeartbeats } from './heartbeat-loops.ts';
 import { longReplyHandler } from './long-replies.ts';
 import { type PreparedSnapshot, shouldUseSnapshot, writeSnapshotSync } from './snapshot-writes.ts';
@@ -350,8 +351,8 @@ const noValuesError = 'ERR NOVALUES option can only be used in HSCAN';
 
 interface ScanTarget {
   readonly source: Pick<KeyElements, 'page'>;
-  /** All elements, if the collection is small enough that Redis would return it in one page. */
-  readonly singlePage: Iterable<Element> | undefined;
+  /** Returns all elements, in the order of Redis' compact encoding. */
+  all(): Iterable<Element>;
   toReplies(element: Element): readonly Reply[];
 }
 
@@ -367,7 +368,9 @@ export function collectionScanHandler(
   return withArgumentCheck(
     (args) => parseScanCursor(argument(args, 2)),
     collectionReader(kind, (elements, call, args) =>
-      elements.size === 0 ? ['0', []] : scanElements(call, args, kind, targetOf(elements, call)),
+      elements.size === 0
+        ? ['0', []]
+        : scanElements(call, args, elements, targetOf(elements, call)),
     ),
   );
 }
@@ -375,8 +378,8 @@ export function collectionScanHandler(
 function scanElements(
   call: CommandContext,
   args: readonly Buffer[],
-  kind: ElementKind,
-  { source, singlePage, toReplies }: ScanTarget,
+  elements: KeyElements,
+  { source, all, toReplies }: ScanTarget,
 ): Reply {
   const options = new OptionReader(args, 3);
   let pattern: Buffer | undefined;
@@ -386,13 +389,14 @@ function scanElements(
     if (options.take('match')) pattern = options.value();
     else if (options.take('count')) count = parseClampedInteger(options.value());
     else if (!options.take('novalues')) options.reject();
-    else if (kind === 'hash') hasValues = false;
+    else if (elements.kind === 'hash') hasValues = false;
     else options.reject(isRedis74(call.deps) ? noValuesError : syntaxError);
     if (count < 1) options.reject();
   }
   const from = Number(parseScanCursor(argument(args, 2)));
-  const { next, page } =
-    singlePage === undefined ? source.page(from, count) : { next: 0, page: [...singlePage] };
+  // Redis returns a collection in a compact encoding as one page.
+  const isPaged = ['hashtable', 'skiplist'].includes(redisEncodingOf(elements, call.deps.settings));
+  const { next, page } = isPaged ? source.page(from, count) : { next: 0, page: [...all()] };
   const matching = page.filter(
     ({ name }) => pattern === undefined || matchesScanPattern(pattern, fromMapKey(name)),
   );

@@ -12,6 +12,7 @@ import { parseInt64 } from '../../model/strings/integers.ts';
 import { type Reply, SimpleString } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { anyElementsOf, atomicOnKeys } from '../collections/elements.ts';
+import { redisEncodingOf } from '../collections/encodings.ts';
 import { type Command, type CommandContext, type Handler, wallMsOf } from '../core/command.ts';
 import { helpSubcommand } from '../core/help.ts';
 import { isCollection, peekKey } from '../keyspace/access.ts';
@@ -22,7 +23,6 @@ import {
   parseClampedInteger,
   retainArguments,
 } from '../protocol/arguments.ts';
-import { redisEncodingOf } from './encodings.ts';
 
 /** Up to this length Redis calls the encoding `embstr`. */
 const maxEmbeddedBytes = 44;

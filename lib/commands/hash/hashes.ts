@@ -39,12 +39,6 @@ import { hashEvent } from '../notifications/notifier.ts';
 import { argument, parseInt64Argument } from '../protocol/arguments.ts';
 import { wrongArgumentCount } from '../protocol/errors.ts';
 
-/**
- * HSCAN returns a hash of up to this many fields in one page. Matches the default of Redis'
- * `hash-max-listpack-entries`.
- */
-const maxSinglePageFields = 512;
-
 type HashHandler = (fields: HashView, call: CommandContext, args: readonly Buffer[]) => Reply;
 
 function onView(run: HashHandler): ElementsHandler {
@@ -158,8 +152,7 @@ const hrandfield: HashHandler = (elements, call, args) => {
 
 const hscan = collectionScanHandler('hash', (elements, call) => {
   const fields = new HashView(call, elements);
-  const singlePage = elements.size <= maxSinglePageFields ? fields : undefined;
-  return { source: fields, singlePage, toReplies: fieldReply };
+  return { source: fields, all: () => fields, toReplies: fieldReply };
 });
 
 const onHash = {

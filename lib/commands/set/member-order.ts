@@ -23,13 +23,6 @@ export function sortIfIntset(members: readonly Element[]): readonly Element[] {
   return isIntset ? members.toSorted(compareIntegers) : members;
 }
 
-/** True if Redis would use an intset: the set is small and contains only integers. */
-export function isIntset(set: KeyElements): boolean {
-  if (set.size > maxIntsetEntries) return false;
-  for (const member of set) if (!isInteger(member)) return false;
-  return true;
-}
-
 function isInteger({ name }: Element): boolean {
   return integer.test(name) && (name.length <= maxSafeDigits || fitsInt64(BigInt(name)));
 }

@@ -40,7 +40,7 @@ import {
 } from '../protocol/arguments.ts';
 import { writeSilently } from '../transactions/content-stamps.ts';
 import { keyOperation } from '../transactions/key-operations.ts';
-import { isIntset, orderedSetMembers } from './member-order.ts';
+import { orderedSetMembers } from './member-order.ts';
 import { setOperationCommands } from './set-operations.ts';
 
 const notPositive = 'ERR value is out of range, must be positive';
@@ -145,7 +145,7 @@ const addMovedMember = keyOperation('smove-add', (call, key, member: string) => 
 
 const sscan = collectionScanHandler('set', (set) => ({
   source: set,
-  singlePage: isIntset(set) ? orderedSetMembers(set) : undefined,
+  all: () => orderedSetMembers(set),
   toReplies: ({ name }) => [new Bulk(name)],
 }));
 

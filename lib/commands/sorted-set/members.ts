@@ -22,9 +22,6 @@ import { wrongArgumentCount } from '../protocol/errors.ts';
 import { isRedis74, redisVersionOf } from '../protocol/redis-version.ts';
 import { membersReply, scoreReply } from './replies.ts';
 
-/** Redis returns a sorted set of up to this size in a single ZSCAN reply. */
-const maxListpackEntries = 128;
-
 export const zrem: ElementsHandler = (members, call, args) => {
   const removed = removeNamed(
     { call, key: argument(args, 1), elements: members },
@@ -73,7 +70,7 @@ export const zrandmember: ElementsHandler = (members, call, args) => {
 
 export const zscan: Handler = collectionScanHandler('sortedSet', (members, { deps }) => ({
   source: members,
-  singlePage: members.size <= maxListpackEntries ? members.ranked('value').range() : undefined,
+  all: () => members.ranked('value').range(),
   toReplies: ({ name, value }) => [
     new Bulk(name),
     formatScanScore(decodeScore(value), redisVersionOf(deps)),

@@ -10,6 +10,8 @@ import { minStreamId, parseStreamId, type StreamId } from './stream-id.ts';
 
 /** Default LIMIT of approximate (`~`) trimming, in multiples of stream-node-max-entries. */
 const defaultLimitNodes = 100;
+/** An entry's ID and header are about this much longer than in Redis. */
+const entryOverheadBytes = 16;
 
 export interface TrimOptions {
   /** Maximum number of entries to keep. */
@@ -85,9 +87,8 @@ export class TrimOptionsParser {
 
 /**
  * Trims the stream and returns the number of entries removed. With `~`, Redis removes only whole
- * radix tree nodes. To match it for small entries, trimming stops at a multiple of
- * `stream-node-max-entries` (100 by default), counted from the first entry ever added. Under the
- * other reference policies, only LIMIT counts in whole nodes.
+ * radix tree nodes. To match it, trimming stops at a multiple of the entries per node, counted from
+ * the first entry ever added. Under the other reference policies, only LIMIT counts in whole nodes.
  */
 export function trimStream(
   call: CommandContext,
@@ -98,12 +99,14 @@ export function trimStream(
   const { settings } = call.deps;
   const { maxLength, minId, isApproximate, policy } = trimming;
   const { length } = stream;
-  const step = isApproximate ? settings.number('stream-node-max-entries') || length : 1;
-  const defaultLimit = isApproximate ? defaultLimitNodes * step : 0;
+  const maxNodeEntries = isApproximate ? settings.number('stream-node-max-entries') || length : 1;
+  const defaultLimit = isApproximate ? defaultLimitNodes * maxNodeEntries : 0;
   const limit = (trimming.limit ?? defaultLimit) || Number.POSITIVE_INFINITY;
   const tooOld = minId === minStreamId ? 0 : stream.countBefore(minId);
   const wanted = Math.max(length - maxLength, tooOld);
   if (wanted <= 0) return 0;
+  const maxNodeBytes = settings.number('stream-node-max-bytes');
+  const step = Math.min(maxNodeEntries, countEntriesIn(stream, maxNodeBytes));
   const surplus = Math.min(wanted, limit);
   const remainder = surplus < length ? (stream.metadata.removed + surplus) % step : 0;
   const isExact = policy !== 'keepref' && Math.min(length, surplus - remainder + step) <= limit;
@@ -113,6 +116,13 @@ export function trimStream(
   if (policy === 'delref') new EntryReferences(stream).releaseOldest(count);
   stream.trim(call, key, count);
   return count;
+}
+
+/** Estimates how many entries Redis would store in `bytes`, where 0 means no limit. */
+function countEntriesIn({ elements }: Stream, bytes: number): number {
+  if (bytes === 0) return Number.POSITIVE_INFINITY;
+  const entryBytes = elements.textBytes / elements.size - entryOverheadBytes;
+  return Math.max(1, Math.floor(bytes / Math.max(1, entryBytes)));
 }
 
 /** Removes up to `count` of the oldest entries that no group refers to. */

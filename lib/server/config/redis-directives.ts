@@ -59,6 +59,7 @@ export const encodingDirectives: readonly Directive[] = [
     'hash-max-listpack-value hash-max-ziplist-value': '64',
     'hll-sparse-max-bytes': '3000',
     'set-max-listpack-value': '64',
+    'stream-node-max-bytes': '4096',
     'zset-max-listpack-value zset-max-ziplist-value': '64',
   }),
   ...defineDirectives(integer(-5, Number.MAX_SAFE_INTEGER), {
@@ -179,7 +180,6 @@ export const ignoredDirectives: readonly Directive[] = [
     'rdma-rx-size': '1048576',
     'repl-backlog-size': '1048576',
     'replica-full-sync-buffer-limit': '0',
-    'stream-node-max-bytes': '4096',
   }),
   ...defineDirectives(word, {
     'aof-rewrite-cpulist aof_rewrite_cpulist': '',
