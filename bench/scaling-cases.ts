@@ -150,4 +150,19 @@ export const scalingCases: readonly ScalingCase[] = [
     prepare: bitmap,
     run: (key, size) => edits(() => ['APPEND', key, 'one more line\n'], size),
   },
+  {
+    name: 'DYN.LOAD of a zset',
+    size: 30_000,
+    prepare: (key, size) => [['FLUSHALL'], ...sortedSet(key, size), ['SAVE']],
+    run: () => [['DYN.LOAD', 'RDB', 'REPLACE']],
+  },
+  {
+    name: 'KEYS after expiry',
+    size: 6000,
+    prepare: (key, size) => [
+      ['FLUSHALL'],
+      ...times(size, (at) => ['SET', key + at, at, 'PX', 100]),
+    ],
+    run: () => [['KEYS', '*']],
+  },
 ];
