@@ -45,6 +45,8 @@ export interface RecordSource {
   open(recordKey: RecordKey, flushedBy?: Timestamp): StagedRecord | undefined;
   /** Returns the locally known state of a key that is not loaded, for a speculative run. */
   guess(recordKey: RecordKey): StagedRecord;
+  /** True if the key has no row, and a transaction that relies on this need not open it. */
+  isCertainlyAbsent?(recordKey: RecordKey): boolean;
   /** True if this node does not own the slot. */
   isRemote(slot: number): boolean;
   /** True if operations on a remote key can be sent without locking it first. */

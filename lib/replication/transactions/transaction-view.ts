@@ -20,7 +20,7 @@ import type { CounterContext } from '../../model/causal/counter-writes.ts';
 import { type Timestamp, timestampFromMs } from '../../model/causal/hybrid-clock.ts';
 import { keyTimeOf } from '../../model/causal/key-times.ts';
 import { plainSibling, type Record, siblingKind } from '../../model/causal/record.ts';
-import type { VersionVector } from '../../model/causal/version-vector.ts';
+import { emptyVersionVector, type VersionVector } from '../../model/causal/version-vector.ts';
 import { visibleSibling, winningSibling } from '../../model/causal/visibility.ts';
 import type { Fold } from '../../model/counters/folding.ts';
 import type { SegmentedString, SegmentLimits } from '../../model/strings/segments.ts';
@@ -122,6 +122,13 @@ const noFlushes: ReadonlyMap<number, Timestamp> = new Map();
 const noStagedRecords: readonly StagedRecord[] = [];
 const nothingPopped: readonly PoppedElements[] = [];
 const noRows: readonly StagedRow[] = [];
+
+const nothingDeleted: UpdateResult = {
+  applied: false,
+  before: undefined,
+  after: undefined,
+  vv: emptyVersionVector,
+};
 
 export class TransactionView implements Coordinator, TransactionChanges, StringChanges {
   /** Keys that must be loaded before the transaction can run. */
@@ -463,11 +470,20 @@ export class TransactionView implements Coordinator, TransactionChanges, StringC
   update(db: number, key: Buffer, update: Update, options?: WriteOptions): UpdateResult {
     const remote = this.#remote(key);
     if (remote !== undefined) return remote.update(db, key, update, options);
+    if (update.kind === 'delete' && options?.context === undefined && this.#isAbsent(db, key))
+      return nothingDeleted;
     const staged = this.#open(db, key);
     const isDrain = this.#hasOpenedCollection && update.kind === 'delete';
     return isDrain && mustDeleteIndividually(staged, this.ringOwners())
       ? this.#deleteIndividually(staged, update)
       : this.updateRecord(staged, update, options);
+  }
+
+  /** Cleanup scripts delete many keys that rarely exist, and staging those would double their cost. */
+  #isAbsent(db: number, key: Buffer): boolean {
+    const source = this.#source;
+    if (source.isCertainlyAbsent === undefined || this.#find(db, key) !== undefined) return false;
+    return source.isCertainlyAbsent(this.#backend.locator.locate(db, key));
   }
 
   #deleteIndividually(staged: StagedRecord, update: Update): UpdateResult {

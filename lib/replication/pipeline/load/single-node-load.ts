@@ -3,6 +3,7 @@
 import type { StoreError } from '../../../base/errors.ts';
 import type { Timestamp } from '../../../model/causal/hybrid-clock.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
+import type { RowStore } from '../../../storage/replica/rows/row-store.ts';
 import type { OpenStagedRecord, StagedRecord } from '../../../storage/replica/staged-record.ts';
 import type { LockTable } from '../../locks/lock-table.ts';
 import { keyLockId } from '../../locks/lock-table.ts';
@@ -49,6 +50,7 @@ export class SingleNodeLoad extends BatchLoad {
 
 class SingleNodeRecords extends LoadedRecords {
   readonly #locks: LockTable;
+  readonly #rows: RowStore;
 
   constructor(
     deps: SingleNodeLoadDeps,
@@ -58,6 +60,12 @@ class SingleNodeRecords extends LoadedRecords {
   ) {
     super(deps, origin, nowMs, open);
     this.#locks = deps.locks;
+    this.#rows = deps.replica.rows;
+  }
+
+  /** The key has no writer to wait for, and no uncommitted delete that could still fail. */
+  isCertainlyAbsent(recordKey: RecordKey): boolean {
+    return this.#isFree(recordKey) && this.#rows.isAbsent(recordKey);
   }
 
   /** A transaction may use any key that no other request has locked. */
@@ -65,8 +73,11 @@ class SingleNodeRecords extends LoadedRecords {
     recordKey: RecordKey,
     flushedBy: Timestamp | undefined,
   ): StagedRecord | undefined {
-    const holder: object | undefined = this.#locks.holderOf(keyLockId(recordKey.hash32));
-    const isFree = holder === undefined || holder === this.batch.owner;
-    return isFree ? this.openLocal(recordKey, flushedBy) : undefined;
+    return this.#isFree(recordKey) ? this.openLocal(recordKey, flushedBy) : undefined;
+  }
+
+  #isFree({ hash32 }: RecordKey): boolean {
+    const holder: object | undefined = this.#locks.holderOf(keyLockId(hash32));
+    return holder === undefined || holder === this.batch.owner;
   }
 }

@@ -205,6 +205,12 @@ export class RowStore implements RowSink<PendingWrite> {
     );
   };
 
+  /** True if the key has no row and no pending operation. Reads the disk if the filter is unsure. */
+  isAbsent(recordKey: RecordKey): boolean {
+    if (!this.#isFree(recordKey) || this.pendingOf(recordKey) !== undefined) return false;
+    return (this.#inMemory(recordKey) ?? readRowSync(this.#store, recordKey))?.length === 0;
+  }
+
   /** Returns a copy of a recent row, bypassing the per-key queue. See `readRowSync`. */
   readUnordered(recordKey: RecordKey): Buffer | undefined {
     const row = this.#inMemory(recordKey);
