@@ -25,7 +25,7 @@ const busyCommandsPerSecond = 1000;
 const commandsPerSecondPerTick = 800;
 /** The load is the rate that `lastingSamples` of the recent samples reach. */
 const recentSamples = 8;
-const lastingSamples = 4;
+const lastingSamples = 6;
 const minTicks = 3;
 const maxTicks = 40;
 /** By then, a function has run for about as long as it takes to compile. */

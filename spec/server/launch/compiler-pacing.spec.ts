@@ -25,7 +25,7 @@ describe('CompilerPacing', () => {
 
   it('optimizes nothing early for occasional bursts', () => {
     for (let burst = 0; burst < 5; burst += 1) {
-      serve(4000, 500);
+      serve(4000, 1250);
       serve(0, 1500);
     }
     expect(settings).to.deep.equal([idle]);
@@ -37,30 +37,30 @@ describe('CompilerPacing', () => {
     expect(settings).to.deep.equal([idle, quiet]);
   });
 
-  it('optimizes large functions early after a busy second, and through short pauses', () => {
-    serve(1200, 1000);
+  it('optimizes large functions early once the node stays busy, and through short pauses', () => {
+    serve(1200, 1500);
     expect(settings).to.deep.equal([idle, busy]);
     for (let pause = 0; pause < 5; pause += 1) {
-      serve(0, 1000);
-      serve(1200, 1000);
+      serve(0, 500);
+      serve(1200, 1500);
     }
     expect(settings).to.deep.equal([idle, busy]);
   });
 
   it('defers optimization again when the load becomes light', () => {
-    serve(2000, 1000);
+    serve(2000, 1500);
     serve(100, 2000);
     expect(settings).to.deep.equal([idle, busy, quiet]);
   });
 
   it('raises the threshold with the load, up to a limit', () => {
-    for (const perSecond of [2000, 8000, 16_000, 100_000]) serve(perSecond, 1000);
+    for (const perSecond of [2000, 8000, 16_000, 100_000]) serve(perSecond, 1500);
     expect(settings).to.deep.equal([idle, busy, busyWith(10), busyWith(20), busyWith(40)]);
   });
 
-  it('lowers the threshold once the load has been lower for more than a second', () => {
-    serve(16_000, 1000);
-    serve(1000, 1000);
+  it('lowers the threshold once the load has been lower for more than half a second', () => {
+    serve(16_000, 2000);
+    serve(1000, 500);
     expect(settings).to.deep.equal([idle, busyWith(20)]);
     serve(1000, samplePeriodMs);
     expect(settings).to.deep.equal([idle, busyWith(20), busy]);
@@ -71,7 +71,7 @@ describe('CompilerPacing', () => {
     commands = 0;
     serve(100, samplePeriodMs);
     expect(settings).to.deep.equal([idle, quiet]);
-    serve(1200, 1000);
+    serve(1200, 1500);
     expect(settings).to.deep.equal([idle, quiet, busy]);
   });
 });
