@@ -9,10 +9,8 @@
  * A busy node starts with large functions. They inline most small ones, which are then never compiled
  * on their own, and that saves a third of a new process's CPU time. Its threshold grows with the load.
  * Code that serves requests thus reaches it in the same short time at any rate, while a burst of
- * maintenance, which would never repay its compilation, does not.
- *
- * A new node does neither until it has served enough commands to be worth the investment. Otherwise a
- * single large transaction would cost three times as much in compilation as in execution.
+ * maintenance, which would never repay its compilation, does not. Nor does one large
+ * transaction on an idle node, so only a load that lasts counts.
  */
 
 export interface CompilerThresholds {
@@ -25,20 +23,20 @@ export interface CompilerThresholds {
 export const samplePeriodMs = 250;
 const busyCommandsPerSecond = 1000;
 const commandsPerSecondPerTick = 800;
-/** The load is the highest rate among this many samples, so that short pauses change nothing. */
+/** The load is the rate that `lastingSamples` of the recent samples reach. */
 const recentSamples = 8;
+const lastingSamples = 6;
 const minTicks = 3;
 const maxTicks = 40;
-const minEagerCommands = 10_000;
-/** After this many ticks, a function has run for about as long as it takes to compile. */
-const unused: CompilerThresholds = { ticks: 200, earlyBytes: 0 };
+/** By then, a function has run for about as long as it takes to compile. */
+const idle: CompilerThresholds = { ticks: 200, earlyBytes: 0 };
 const quiet: CompilerThresholds = { ticks: maxTicks, earlyBytes: 250 };
 
 export class CompilerPacing {
   readonly #apply: (thresholds: CompilerThresholds) => void;
   readonly #rates: number[] = [];
   #commands = 0;
-  #current = unused;
+  #current = idle;
 
   constructor(apply: (thresholds: CompilerThresholds) => void) {
     this.#apply = apply;
@@ -49,10 +47,9 @@ export class CompilerPacing {
   sample(commands: number): void {
     const rates = this.#rates;
     if (rates.length === recentSamples) rates.shift();
-    rates.push(((commands - this.#commands) * 1000) / samplePeriodMs);
+    rates.push((Math.max(0, commands - this.#commands) * 1000) / samplePeriodMs);
     this.#commands = commands;
-    if (this.#current === unused && commands < minEagerCommands) return;
-    const next = thresholdsAt(Math.max(...rates));
+    const next = thresholdsAt(rates.toSorted((a, b) => b - a)[lastingSamples - 1] ?? 0);
     if (next.ticks === this.#current.ticks && next.earlyBytes === this.#current.earlyBytes) return;
     this.#current = next;
     this.#apply(next);
@@ -60,6 +57,7 @@ export class CompilerPacing {
 }
 
 function thresholdsAt(commandsPerSecond: number): CompilerThresholds {
+  if (commandsPerSecond === 0) return idle;
   if (commandsPerSecond < busyCommandsPerSecond) return quiet;
   const ticks = Math.round(commandsPerSecond / commandsPerSecondPerTick);
   return { ticks: Math.min(maxTicks, Math.max(minTicks, ticks)), earlyBytes: 0 };
