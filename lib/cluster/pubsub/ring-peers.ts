@@ -220,7 +220,7 @@ export class RingPubSubPeers implements PubSubPeers {
     if (isReset) {
       topics.removeMember(from);
       // The sender may have just started to serve, after rejecting this node's subscriptions.
-      this.#feeds.get(from)?.retry();
+      this.#feeds.get(from)?.onMemberServing();
     }
     for (const { kind, name, clients } of counts) topics.setRemoteCount(from, kind, name, clients);
     return ack;

@@ -38,6 +38,8 @@ export class SubscriptionFeed {
   /** Incremented on each resync or disconnect, so that stale replies are ignored. */
   #round = 0;
   #retry: Timer | undefined;
+  /** The round that was in flight when the member turned out to be serving. */
+  #outdatedRound = -1;
 
   constructor(options: FeedOptions) {
     this.#options = options;
@@ -60,6 +62,13 @@ export class SubscriptionFeed {
   /** Retries a failed update now instead of waiting for the timer. */
   retry(): void {
     if (this.#state === 'resting') this.resync();
+  }
+
+  /** Resends subscriptions that the member has rejected, even if its rejection is still on the way. */
+  onMemberServing(): void {
+    if (this.#resyncRemaining === 0) return;
+    if (this.#state === 'sending') this.#outdatedRound = this.#round;
+    else this.retry();
   }
 
   /** Resolves all waiters, because the member is disconnected or down. */
@@ -126,6 +135,7 @@ export class SubscriptionFeed {
     this.#waiting.unshift(...this.#awaitingAck.splice(0));
     if (error instanceof PeerError && error.code === 'refused') this.release();
     this.#state = 'resting';
-    this.#retry = this.#options.timers.after(retryMs, () => this.resync());
+    const delayMs = this.#outdatedRound === this.#round ? 0 : retryMs;
+    this.#retry = this.#options.timers.after(delayMs, () => this.resync());
   }
 }
