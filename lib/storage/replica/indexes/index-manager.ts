@@ -46,6 +46,8 @@ export interface IndexManagerDeps extends Pick<OpenIndexDeps, 'readRow' | 'store
 }
 
 const maintenanceMs = 1000;
+/** However small the cache, a bulk insert produces this many pages before it waits for the disk. */
+const bulkWriteBytes = 4 * 1024 * 1024;
 /** A copy or snapshot that is unused for this long has been abandoned. */
 const abandonedMs = 60_000;
 /**
@@ -144,7 +146,7 @@ export class IndexManager {
 
   /** Like `throttle`, but may be called in a transaction. Returns undefined if there is no need to wait. */
   whenWritten(): PromiseLike<void> | undefined {
-    if (!this.cache.isOverfull) return undefined;
+    if (this.cache.unwrittenBytes <= this.#deps.maxBytes() + bulkWriteBytes) return undefined;
     return yieldToEventLoop(this.#deps.system.timers).then(() => this.throttle());
   }
 
