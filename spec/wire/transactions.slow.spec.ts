@@ -196,7 +196,8 @@ describe('the transaction size limit', () => {
   it('rejects a transaction that would write more than 1 GB, and writes nothing', async () => {
     const client = new Redis(server().port, '127.0.0.1');
     const keys = ['a', 'b', 'c'];
-    const writes = client.multi(keys.map((key) => ['setrange', key, 4e8, 'x']));
+    await client.setrange('sparse', 4e8, 'x');
+    const writes = client.multi(keys.map((key) => ['bitop', 'not', key, 'sparse']));
     const replies = [await writes.exec().catch(String), await client.exists(...keys)];
     client.disconnect();
     expect(String(replies[0])).to.match(/more than 1 GB/);
