@@ -1,4 +1,4 @@
-/** The sizes from which commands write a base snapshot or segments, or work in time slices. */
+/** Size thresholds above which commands use base snapshots, string segments or time slicing. */
 import { defaultChunkBytes } from '../../model/collections/chunks.ts';
 import { defaultSegmentLimits, type SegmentLimits } from '../../model/strings/segments.ts';
 

@@ -92,7 +92,7 @@ export function peekKey(
   return call.coordinator.read(call.session.db, key, readOptionsOf(call, borrows));
 }
 
-/** Like `peekKey`, for a command that reads again if the result `isSegmented`. */
+/** Like `peekKey`. If the result `isSegmented`, it has no bytes, and the caller must read the segments. */
 export function peekString(
   call: CommandContext,
   key: Buffer,
@@ -109,7 +109,7 @@ function readOptionsOf(call: CommandContext, borrows: boolean): PlainReadOptions
   return borrows ? borrowing : undefined;
 }
 
-/** Like `peekKey`, but returns a string in segments as a whole. */
+/** Like `peekKey`, but reassembles the full value of a segmented string. */
 export function peekWhole(
   call: CommandContext,
   key: Buffer,

@@ -20,7 +20,7 @@ import { currentTransaction } from '../transactions/atomic-handler.ts';
 
 const sliceMs = 50;
 const slicePauseMs = 5;
-/** A slice is longer if the script is inside `pcall`, a coroutine or a slow command. */
+/** A script overruns its time slice while it is inside `pcall`, a coroutine or a slow command. */
 const maxSliceMs = 1000;
 const limitGrowth = 4;
 const minLimitMs = 1000;

@@ -59,7 +59,7 @@ interface Generation {
   readonly lastIndex: number;
 }
 
-/** Returns the visible generation, or undefined if all segments belong to replaced values. */
+/** Returns the set of segments that forms the current value, or undefined if only obsolete ones remain. */
 export function findGeneration(source: SegmentSource): Generation | undefined {
   const ranked = source.ranked('name');
   for (let end = source.size; end > 0; ) {

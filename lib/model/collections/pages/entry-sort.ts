@@ -30,7 +30,7 @@ export function* sortEntries(
   return from.offsets;
 }
 
-/** Merges neighbouring runs of `width` entries, and can pause anywhere. */
+/** One resumable merge sort pass, which merges adjacent sorted runs of `width` entries. */
 class Merge {
   width = 1;
   readonly #compare: (offset: number, other: number) => number;
