@@ -97,7 +97,9 @@ const mixedTypeRequest = fc
   .tuple(
     fc.constantFrom(
       ...['HSET k f 1', 'HGETALL k', 'HDEL k f', 'RPUSH k a b', 'LRANGE k 0 -1', 'LPOP k'],
-      ...['SADD k a', 'SMEMBERS k', 'ZADD k 1 a', 'ZRANGE k 0 -1', 'XADD k 9-* f 1', 'XLEN k'],
+      ...['SADD k a', 'SMEMBERS k', 'ZADD k 1 a', 'ZRANGE k 0 -1'],
+      // The IDs are explicit, because generated ones depend on which owner coordinates the write.
+      ...['XADD k 9-1 f 1', 'XADD k 9-2 f 1', 'XLEN k'],
       ...[
         'SET k 1',
         'GET k',

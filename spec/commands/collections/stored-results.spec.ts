@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { defaultBulkLimits } from '../../../lib/commands/core/bulk-limits.ts';
 import { encodeDump } from '../../../lib/redis/rdb/dump.ts';
 import { SimRing } from '../../sim/sim-ring.ts';
 
@@ -8,7 +9,12 @@ const membersFrom = (first: number) =>
 
 /** The set `a` and the sorted set `b` share 1,500 members. */
 async function ringWithSources(nodes: number): Promise<SimRing> {
-  const ring = await new SimRing(1, { nodes, directives: { appendfsync: 'always' } }).bootstrap();
+  // Small chunks need many syncs, so storing a result takes much longer than one write.
+  const ring = await new SimRing(1, {
+    nodes,
+    directives: { appendfsync: 'always' },
+    bulkLimits: { ...defaultBulkLimits, chunkBytes: 2048 },
+  }).bootstrap();
   const members = membersFrom(0).map(([name]) => name);
   await ring.run(0, 'RESTORE', 'a', 0, encodeDump({ type: 'set', members }));
   await ring.run(
