@@ -10,6 +10,7 @@ import {
   maxU48,
   pooledCopy,
   readTimestamp,
+  readU32,
   readU48,
   timestampBytes,
 } from './bytes.ts';
@@ -58,7 +59,7 @@ export class ByteReader {
   }
 
   byte(): number {
-    this.ensureAvailable(1);
+    if (this.at >= this.#end) throw this.error('is truncated');
     return this.#source[this.at++] as number;
   }
 
@@ -80,7 +81,7 @@ export class ByteReader {
   }
 
   int32(): number {
-    return (this.byte() << 24) | (this.byte() << 16) | (this.byte() << 8) | this.byte();
+    return readU32(this.#source, this.skip(4)) | 0;
   }
 
   u48(): number {

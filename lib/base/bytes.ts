@@ -36,7 +36,7 @@ const View = (Buffer as unknown as { [Symbol.species]: ViewConstructor })[Symbol
  * operation creates 5 to 30 views. Both bounds must lie within `bytes`.
  */
 export function view(bytes: Buffer, start: number, end: number): Buffer {
-  return arrayBufferView(bytes.buffer, bytes.byteOffset + start, end - start);
+  return new View(bytes.buffer, bytes.byteOffset + start, end - start);
 }
 
 /**
@@ -61,7 +61,7 @@ export function allocPooled(length: number): Buffer {
     page = Buffer.allocUnsafeSlow(pageBytes).buffer;
     pageUsed = 0;
   }
-  const buffer = arrayBufferView(page, pageUsed, length);
+  const buffer = new View(page, pageUsed, length);
   pageUsed += length;
   return buffer;
 }
@@ -196,11 +196,8 @@ export function writeU48(target: Buffer, value: number, offset: number): number 
 }
 
 export function readU48(source: Buffer, offset: number): number {
-  return (
-    byteAt(source, offset) * 2 ** 40 +
-    byteAt(source, offset + 1) * 2 ** 32 +
-    readU32(source, offset + 2)
-  );
+  const high = ((source[offset] as number) << 8) | (source[offset + 1] as number);
+  return high * 2 ** 32 + readU32(source, offset + 2);
 }
 
 /** Writes a safe integer (0..2^53-1) as 7 bytes. Returns the end offset. */
@@ -214,19 +211,22 @@ export function writeTimestamp(target: Buffer, timestamp: number, offset: number
 
 export function readTimestamp(source: Buffer, offset: number): number {
   const high =
-    (byteAt(source, offset) << 16) | (byteAt(source, offset + 1) << 8) | byteAt(source, offset + 2);
+    ((source[offset] as number) << 16) |
+    ((source[offset + 1] as number) << 8) |
+    (source[offset + 2] as number);
   return high * 2 ** 32 + readU32(source, offset + 3);
 }
 
 export function readU32(source: Buffer, offset: number): number {
   const bits =
-    (byteAt(source, offset) << 24) |
-    (byteAt(source, offset + 1) << 16) |
-    (byteAt(source, offset + 2) << 8) |
-    byteAt(source, offset + 3);
+    ((source[offset] as number) << 24) |
+    ((source[offset + 1] as number) << 16) |
+    ((source[offset + 2] as number) << 8) |
+    (source[offset + 3] as number);
   return bits >>> 0;
 }
 
+/** Code that runs for every record indexes directly, because a call is costly until V8 inlines it. */
 export function byteAt(source: Uint8Array, offset: number): number {
   return source[offset] as number;
 }

@@ -100,21 +100,18 @@ function hash(
   return (v1 ^ v3) >>> 0;
 }
 
-function byteAt(bytes: Uint8Array, at: number): number {
-  return bytes[at] as number;
-}
-
 function wordAt(bytes: Uint8Array, at: number): number {
   return (
-    byteAt(bytes, at) |
-    (byteAt(bytes, at + 1) << 8) |
-    (byteAt(bytes, at + 2) << 16) |
-    (byteAt(bytes, at + 3) << 24)
+    (bytes[at] as number) |
+    ((bytes[at + 1] as number) << 8) |
+    ((bytes[at + 2] as number) << 16) |
+    ((bytes[at + 3] as number) << 24)
   );
 }
 
 function tailWord(bytes: Uint8Array, at: number, tail: number, length: number): number {
   let word = length << 24;
-  for (let index = 0; index < tail; index += 1) word |= byteAt(bytes, at + index) << (8 * index);
+  for (let index = 0; index < tail; index += 1)
+    word |= (bytes[at + index] as number) << (8 * index);
   return word;
 }

@@ -25,6 +25,7 @@ import {
 } from './atomic-handler.ts';
 import { BlindWrites } from './blind-writes.ts';
 import { requireAtomicityWaiver, requireSeparable } from './cross-shard.ts';
+import { isSingleKeyCommand, planCommand } from './key-operations.ts';
 import { watchedKeysChanged } from './key-versions.ts';
 import { collectExecReply, startSequentialExec } from './sequential-exec.ts';
 
@@ -163,8 +164,13 @@ export function runBatch(call: CommandContext, batch: ExecBatch): MaybePromise<R
       if (watched.length > 0 && txn.once(() => watchedKeysChanged(inside, watched)))
         return nullArray;
       const budget = new ReplyBudget(call);
+      let areIndependent: boolean | undefined;
       const runOne = (command: QueuedCommand): Reply => {
         txn.nextCommand();
+        if (txn.awaitsFirstResults) {
+          areIndependent ??= queue.every(isSingleKeyCommand);
+          if (areIndependent && planCommand(inside, command)) return null;
+        }
         if (budget.skips(command.entry)) return null;
         const reply = runInTransaction(inside, command.entry, command.args);
         if (reply instanceof ErrorReply) blindWrites.onCommandFailed(command, reply);

@@ -11,7 +11,7 @@ import type { PlainValue } from '../../base/plain-value.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
 import { decodeReply, encodeReply } from '../../redis/resp/reply-codec.ts';
 import type { DatabaseKey, RemoteOperation } from '../../replication/transactions/transaction.ts';
-import type { CommandContext, CommandEntry, CommandIndex } from '../core/command.ts';
+import type { CommandContext, CommandEntry, CommandIndex, QueuedCommand } from '../core/command.ts';
 import { isForwardable } from '../forwarding/forwarded-batch.ts';
 import { applyKeyEffects } from '../keyspace/key-effects.ts';
 import { unknownCommand } from '../protocol/errors.ts';
@@ -75,12 +75,13 @@ export function remoteKeyOf(
   const keys = entry.keysOf(args);
   const [key] = keys;
   if (key === undefined || keys.length > 1 || !txn.isRemote(key)) return undefined;
-  const [name = ''] = entry.fullName.split('|');
+  const { fullName } = entry;
   const needsContexts =
     session.contexts !== undefined &&
     contextGroups.has(entry.row.group) &&
-    !contextFreeCommands.has(name);
-  const staysHere = needsContexts || multiKeyCommands.has(name) || !isForwardable({ entry, args });
+    !contextFreeCommands.has(fullName.split('|')[0] ?? '');
+  const staysHere =
+    needsContexts || multiKeyCommands.has(fullName) || !isForwardable({ entry, args });
   return staysHere ? undefined : key;
 }
 
@@ -91,11 +92,37 @@ export function runOnCoordinator(
   entry: CommandEntry,
   words: readonly Buffer[],
 ): Reply {
-  const { source, isReplaying } = call.session;
-  const args: CommandArguments = [words, source === 'lua', isReplaying];
   const guess = (): Buffer => encodeReply(runHandler(call, entry, words));
-  const operation = { name: commandOperation, kind: entry.fullName, args, guess };
-  return decodeReply(runRemotely(call, key, operation) as Buffer);
+  return decodeReply(runRemotely(call, key, toOperation(call, entry, words, guess)) as Buffer);
+}
+
+/**
+ * Does only what the next run needs of a single-key command whose reply nothing depends on: adds it
+ * to the log of a remote key. Returns false if the command must be executed for that.
+ */
+export function planCommand(call: CommandContext, { entry, args }: QueuedCommand): boolean {
+  const key = remoteKeyOf(call, entry, args);
+  if (key === undefined) return !anyKeyIsRemote(call, entry.keysOf(args));
+  const operation = toOperation(call, entry, args, () => null);
+  call.txn?.runRemote({ db: call.session.db, key }, operation);
+  return true;
+}
+
+function toOperation(
+  { session: { source, isReplaying } }: CommandContext,
+  { fullName }: CommandEntry,
+  words: readonly Buffer[],
+  guess: RemoteOperation['guess'],
+): RemoteOperation {
+  const args: CommandArguments = [words, source === 'lua', isReplaying];
+  return { name: commandOperation, kind: fullName, args, guess };
+}
+
+/** True if the command uses exactly one key, and no other can affect it. */
+export function isSingleKeyCommand({ entry, args }: QueuedCommand): boolean {
+  return (
+    !entry.isScript && !multiKeyCommands.has(entry.fullName) && entry.keysOf(args).length === 1
+  );
 }
 
 /** Runs a single-key command as a step of another command. Throws if it fails. */
@@ -117,10 +144,11 @@ function runHandler(call: CommandContext, { row }: CommandEntry, args: readonly 
 function runRemotely(call: CommandContext, key: Buffer, operation: RemoteOperation): PlainValue {
   const { session, txn } = call;
   assert(txn !== undefined, 'only a transaction has remote keys');
+  const { name, kind, args } = operation;
+  const { db } = session;
   const guess = (): Outcome => [operation.guess(), []];
-  const target = { db: session.db, key: ownedCopy(key) };
-  const [value, effects] = txn.runRemote(target, { ...operation, guess }) as Outcome;
-  applyKeyEffects(call, target, effects);
+  const [value, effects] = txn.runRemote({ db, key }, { name, kind, args, guess }) as Outcome;
+  if (effects.length > 0) applyKeyEffects(call, { db, key: ownedCopy(key) }, effects);
   return value;
 }
 

@@ -18,7 +18,6 @@
 import { ByteReader, CodecError } from '../../base/byte-reader.ts';
 import {
   allocPooled,
-  byteAt,
   copyInto,
   readTimestamp,
   readU48,
@@ -196,7 +195,7 @@ export function newWinnerView(): WinnerView {
  * a counter are not added up, so a counter with several must be decoded to learn its value.
  */
 export function peekWinner(source: Buffer, start: number, into: WinnerView): WinnerView {
-  checkFormat(byteAt(source, start));
+  checkFormat(source[start] as number);
   const actors = varintAt(source, start + 1);
   const countAt = start + 1 + varintBytes(actors);
   into.siblings = varintAt(source, countAt);
@@ -207,7 +206,7 @@ export function peekWinner(source: Buffer, start: number, into: WinnerView): Win
     at += varintBytes(actorIndex);
     const actor = readU48(source, vvAt + actorIndex * dotBytes);
     const timestamp = readTimestamp(source, at);
-    const flags = byteAt(source, at + timestampBytes);
+    const flags = source[at + timestampBytes] as number;
     at += timestampBytes + 1;
     const order = (flags & hasOrder) === 0 ? timestamp : readTimestamp(source, at);
     if ((flags & hasOrder) !== 0) at += timestampBytes;
@@ -266,7 +265,7 @@ export function peekCausalState(
   target: Buffer,
   offset: number,
 ): number {
-  checkFormat(byteAt(source, start));
+  checkFormat(source[start] as number);
   const actors = varintAt(source, start + 1);
   const countAt = start + 1 + varintBytes(actors);
   const siblings = varintAt(source, countAt);
@@ -282,7 +281,7 @@ export function peekCausalState(
     const indexAt = at;
     at += varintBytes(varintAt(source, at)) + timestampBytes;
     const dotEnd = at;
-    const flags = byteAt(source, at);
+    const flags = source[at] as number;
     at += 1;
     const orderAt = (flags & hasOrder) === 0 ? dotEnd - timestampBytes : at;
     if ((flags & hasOrder) !== 0) at += timestampBytes;
@@ -399,7 +398,7 @@ function checkFormat(format: number): void {
 
 /** Reads a varint, which must be in shortest form: callers derive its length with `varintBytes`. */
 function varintAt(source: Buffer, offset: number): number {
-  let value = byteAt(source, offset);
+  let value = source[offset] as number;
   if (value < 128) return value;
   let scale = 1;
   let at = offset;
@@ -408,7 +407,7 @@ function varintAt(source: Buffer, offset: number): number {
   while (byte >= 128) {
     at += 1;
     scale *= 128;
-    byte = byteAt(source, at);
+    byte = source[at] as number;
     value += (byte & 127) * scale;
   }
   return value;

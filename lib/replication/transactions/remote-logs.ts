@@ -155,6 +155,11 @@ export class RemoteLogs {
   #bestProgress = 0;
   #fruitlessRuns = 0;
 
+  /** True if the run has made a guess before any log was sent, so that it must be repeated. */
+  get awaitsFirstResults(): boolean {
+    return this.hasGuessed && this.id === 0;
+  }
+
   get isEmpty(): boolean {
     return this.#logs === undefined;
   }

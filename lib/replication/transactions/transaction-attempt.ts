@@ -39,6 +39,7 @@ export class TransactionAttempt implements Transaction {
   lastValidCommand: StepCommand = noStepCommand;
   lastValidStep = 0;
   readonly #steps: StepCache;
+  readonly #remoteLogs: RemoteLogs | undefined;
   readonly #furthest: number;
   #asked = 0;
   #request: StepCommand = noStepCommand;
@@ -58,6 +59,7 @@ export class TransactionAttempt implements Transaction {
     this.mayHaveRemoteKeys = remoteLogs !== undefined;
     this.mustBeRepeatable = remoteLogs?.isEmpty === false;
     this.#steps = steps;
+    this.#remoteLogs = remoteLogs;
     this.#furthest = steps.furthest;
     this.view = new TransactionView(backend, source, stagedRecords, this, remoteLogs);
   }
@@ -161,6 +163,10 @@ export class TransactionAttempt implements Transaction {
 
   get isSpeculative(): boolean {
     return this.view.isSpeculative;
+  }
+
+  get awaitsFirstResults(): boolean {
+    return this.#remoteLogs?.awaitsFirstResults === true;
   }
 
   get isRepeating(): boolean {

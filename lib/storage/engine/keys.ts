@@ -31,7 +31,6 @@
 import { assert } from '../../base/assert.ts';
 import {
   allocPooled,
-  byteAt,
   copyInto,
   emptyBytes,
   maxU48,
@@ -142,7 +141,7 @@ function readKeyLocation(bytes: Buffer): KeyLocation {
   return {
     slot: slotOfKey(bytes),
     hash32: readU32(bytes, 3),
-    db: byteAt(bytes, dbOffset),
+    db: bytes[dbOffset] as number,
   };
 }
 
@@ -273,7 +272,7 @@ export function hashOfRowKey(bytes: Buffer, secret: number): number {
   }
   let hash = 0;
   for (let index = 0; index < bytes.length; index += 1)
-    hash = Math.imul(hash ^ byteAt(bytes, index), 0x01000193);
+    hash = Math.imul(hash ^ (bytes[index] as number), 0x01000193);
   return hash >>> 0;
 }
 
@@ -282,7 +281,7 @@ function elementOffset(bytes: Buffer, lengthAt: number): number {
   let length = 0;
   let at = lengthAt;
   for (let scale = 1; ; scale *= 128, at += 1) {
-    const byte = byteAt(bytes, at);
+    const byte = bytes[at] as number;
     if (!(byte >= 128)) return at + 1 + length + byte * scale;
     length += (byte & 127) * scale;
   }
@@ -295,7 +294,7 @@ export function slotOfKey(bytes: Buffer, start = 0): number {
 
 /** Reads the database number from a data key. */
 export function databaseOf(bytes: Buffer): number {
-  return byteAt(bytes, dbOffset);
+  return bytes[dbOffset] as number;
 }
 
 /** The position of a data key in the order of all records: slot * 2^32 + hash32. */
