@@ -14,6 +14,7 @@ import { rewriteConfFile } from './server/config/conf-writer.ts';
 import { Config, ConfigError } from './server/config/config.ts';
 import { directives } from './server/config/directives.ts';
 import { unknownVariables } from './server/config/environment.ts';
+import type { CompilerPacing } from './server/launch/compiler-pacing.ts';
 import {
   reportStartupResult,
   shouldDaemonize,
@@ -96,8 +97,9 @@ async function serve(
     return;
   }
   let node: LaunchedNode | undefined;
+  let pacing: CompilerPacing | undefined;
   if (config.text('seeds') === '') tuneCompilerForSingleNode();
-  else tuneCompilerForRing(() => node?.countCommands() ?? 0);
+  else pacing = tuneCompilerForRing(() => node?.countCommands() ?? 0);
   const log = openLog(config, '/dev/stdout');
   if (config.text('logfile') !== '') fileLog = log;
   writePidFile(config, log);
@@ -127,7 +129,11 @@ async function serve(
     ignore: () => {},
   });
 
-  const callbacks = { shutdown: () => stop('SHUTDOWN'), failed: fail };
+  const callbacks = {
+    shutdown: () => stop('SHUTDOWN'),
+    failed: fail,
+    onLongTick: pacing?.onLongTick,
+  };
   node = await launch(config, log, callbacks, process.env['REDYNAMO_HEALTH_SOCKET']);
   log.notice('ready to accept connections', { port: node.port, version });
   if (log.error !== undefined)

@@ -69,6 +69,8 @@ const heartbeatIntervalMs = 100;
  * CPU starvation.
  */
 const longTickSteps = 500;
+/** Reading the clock costs as much as a short step. */
+const stepsPerClockReading = 8;
 /** These timeouts and `drainTimeoutMs` count toward the 9 s allowed for a clean shutdown. */
 const stepDownTimeoutMs = 1000;
 const shutdownTimeoutMs = 500;
@@ -117,7 +119,7 @@ export class Leadership {
   changes = 0;
   #ranAtMs = 0;
   #heartbeatAtMs = Number.NEGATIVE_INFINITY;
-  readonly #heartbeatListeners = new Set<() => void>();
+  readonly #heartbeatListeners = new Set<(workedMs: number) => void>();
   /** Steps of work reported through `heartbeat` since the periodic timer last ran. */
   #steps = 0;
   /** When this process last resumed from a pause. */
@@ -223,6 +225,7 @@ export class Leadership {
   heartbeat(steps = 1): void {
     this.#steps += steps;
     if (this.#steps < longTickSteps) return;
+    this.#steps = longTickSteps - stepsPerClockReading;
     const { system, transport } = this.#deps;
     const nowMs = system.clock.monotonicMs();
     if (nowMs - this.#heartbeatAtMs < heartbeatIntervalMs) return;
@@ -232,14 +235,14 @@ export class Leadership {
     const workedMs = this.#fitness.workedSinceCheckMs;
     if (workedMs >= minBusyMs) transport.announceBusy(Math.min(workedMs, maxBusyMs));
     transport.sendHeartbeat();
-    for (const listener of this.#heartbeatListeners) listener();
+    for (const listener of this.#heartbeatListeners) listener(workedMs);
   }
 
   /**
    * Calls `listener` on every heartbeat sent during a long tick. Returns a function that
    * unsubscribes it.
    */
-  onHeartbeat(listener: () => void): () => void {
+  onHeartbeat(listener: (workedMs: number) => void): () => void {
     this.#heartbeatListeners.add(listener);
     return () => void this.#heartbeatListeners.delete(listener);
   }

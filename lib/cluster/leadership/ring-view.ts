@@ -45,6 +45,7 @@ export class RingView {
   readonly self: number;
   readonly placement: KeyPlacement;
   readonly #topology: Topology;
+  readonly #partitions: number;
   readonly #deps: RingViewDeps;
   readonly #members: Member[] = [];
   readonly #idBytes: Buffer[] = [];
@@ -53,6 +54,8 @@ export class RingView {
   #lists: PreferenceLists;
   /** The layouts from which the preference lists were built. */
   #listLayouts: Partial<ActiveLayouts> = {};
+  /** Indexed by partition. */
+  #isOwner: readonly boolean[] = [];
   #active: readonly number[] = [];
   #retained: readonly number[] = [];
   #next: Deferred<void> | undefined;
@@ -63,6 +66,7 @@ export class RingView {
 
   constructor(topology: Topology, deps: RingViewDeps) {
     this.#topology = topology;
+    this.#partitions = topology.identity.partitions;
     this.placement = topology.placement;
     this.#deps = deps;
     this.self = this.#assignNumber(topology.selfId);
@@ -118,7 +122,7 @@ export class RingView {
   }
 
   partitionOf(slot: number): number {
-    return partitionOf(slot, this.#topology.identity.partitions);
+    return partitionOf(slot, this.#partitions);
   }
 
   /** Returns the slot's owners in the read layout, in preference order. */
@@ -154,8 +158,7 @@ export class RingView {
 
   /** True if this node owns the slot in any active layout. */
   isOwner(slot: number): boolean {
-    for (const set of this.ownerSets(slot)) if (set.includes(this.self)) return true;
-    return false;
+    return this.#isOwner[partitionOf(slot, this.#partitions)] === true;
   }
 
   /** True if the given layout version is active and this node owns the slot in it. */
@@ -360,6 +363,9 @@ export class RingView {
     this.#active = [...ids].map((id) => this.#assignNumber(id));
     this.#retained = this.#active.filter((member) => topology.isActive(this.idOf(member)));
     this.#lists = this.#makeLists();
+    this.#isOwner = Array.from({ length: this.#partitions }, (_, partition) =>
+      this.#lists.writeSets(partition).some((owners) => owners.includes(this.self)),
+    );
   }
 
   #makeLists(): PreferenceLists {

@@ -173,7 +173,7 @@ export class AcceptorStore implements AcceptorLog {
       const { layout, ballot } = this.saved.core.accepted((number - 1) * slotsPerRow + at);
       writer.varint(layout).u48(ballot);
     }
-    return this.#encode(keyOf(number), writer);
+    return this.#encode(numberedKey(keyFamilies.ordered, number, emptyBytes), writer);
   }
 
   #encode(key: Buffer, body: ByteWriter): StoreChange {

@@ -1,6 +1,5 @@
 /** Stores the records and pops of a chosen proposal that this node owns. */
 
-import { mapDefined } from '../../base/arrays.ts';
 import { ByteReader } from '../../base/byte-reader.ts';
 import { RedisError, StoreError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
@@ -30,8 +29,8 @@ export function applySection(
   executor: number | undefined,
 ): MaybePromise<void> {
   const { replica, ring, unackedPops } = deps;
-  const decoded = decodeCommits(section.transactions, replica.rows.heartbeat);
-  const transactions = ownedPartOf(ring, decoded);
+  const isOwned = (slot: number): boolean => ring.isOwner(slot);
+  const transactions = decodeCommits(section.transactions, replica.rows.heartbeat, isOwned);
   const from = ring.idOf(executor ?? ring.self);
   const store = (): Deferred<void> =>
     storeTransactions(deps, from, transactions, true).then(requireStored);
@@ -50,18 +49,6 @@ function requireStored(statuses: Buffer): void {
   for (let at = 0; at < statuses.length; at += 1)
     if (statuses[at] === commitStatus.refused)
       throw new RedisError('MISCONF this node cannot store the records');
-}
-
-function ownedPartOf(
-  ring: RingView,
-  transactions: readonly CommittedTransaction[],
-): readonly CommittedTransaction[] {
-  const isOwned = ({ recordKey }: CommittedRecord): boolean => ring.isOwner(recordKey.slot);
-  return mapDefined(transactions, (transaction) => {
-    if (transaction.records.every(isOwned)) return transaction;
-    const records = transaction.records.filter(isOwned);
-    return records.length === 0 ? undefined : { ...transaction, records };
-  });
 }
 
 function ownedPops(ring: RingView, bytes: Buffer): readonly PopEntry[] {

@@ -9,14 +9,17 @@
  *   response     u8 `commitStatus` for each transaction
  */
 
+import { appendItem } from '../../base/arrays.ts';
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
+import { pooledCopy } from '../../base/bytes.ts';
 import { heartbeatMinItems } from '../../base/heartbeat-thresholds.ts';
 import { noop } from '../../base/maybe-promise.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
+import { slotOfKey } from '../../storage/engine/keys.ts';
 import type { FlushTimestamps } from '../../storage/records/flush-timestamps.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
-import { readRecordKey } from '../../storage/records/record-key.ts';
+import { validateRecordKey } from '../../storage/records/record-key.ts';
 import { encodedRecordInRow } from '../../storage/records/stored-record.ts';
 import type { StagedRow } from '../../storage/replica/record-store.ts';
 import type { PopEntry } from '../pops/pop-messages.ts';
@@ -104,9 +107,11 @@ export function writeCommit(
   return writer;
 }
 
+/** Omits the records of slots that are not wanted, and transactions that have no others. */
 export function decodeCommits(
   body: Buffer,
   heartbeat: () => void = noop,
+  isWanted?: (slot: number) => boolean,
 ): readonly CommittedTransaction[] {
   const reader = new ByteReader('a commit', body);
   const transactions: CommittedTransaction[] = [];
@@ -117,20 +122,24 @@ export function decodeCommits(
     const pop = (flags & commitFlags.hasPop) === 0 ? undefined : readPop(reader);
     const count = reader.varint();
     if (count === 0) throw reader.error('has no records');
-    const records = [readCommittedRecord(reader)];
-    while (records.length < count) {
+    let records: CommittedRecord[] = [];
+    for (let left = count; left > 0; left -= 1) {
       if (count >= heartbeatMinItems) heartbeat();
-      records.push(readCommittedRecord(reader));
+      const flushTimestamp = reader.timestamp();
+      const keyBytes = reader.varint();
+      const keyAt = reader.skip(keyBytes);
+      const recordBytes = reader.varint();
+      if (isWanted?.(slotOfKey(body, keyAt)) === false) reader.skip(recordBytes);
+      else {
+        const recordKey = validateRecordKey(reader, pooledCopy(body, keyAt, keyAt + keyBytes));
+        const record = { flushTimestamp, recordKey, bytes: reader.bytes(recordBytes) };
+        records = appendItem(records, record);
+      }
     }
+    if (records.length === 0) continue;
     const reportsUnseen = (flags & commitFlags.reportsUnseen) !== 0;
     const isSynced = (flags & commitFlags.isSynced) !== 0;
     transactions.push({ layout, leaseId, pop, reportsUnseen, isSynced, records });
   }
   return transactions;
-}
-
-function readCommittedRecord(reader: ByteReader): CommittedRecord {
-  const flushTimestamp = reader.timestamp();
-  const recordKey = readRecordKey(reader);
-  return { flushTimestamp, recordKey, bytes: reader.bytes(reader.varint()) };
 }

@@ -483,7 +483,9 @@ export class TransactionView implements Coordinator, TransactionChanges, StringC
   #isAbsent(db: number, key: Buffer): boolean {
     const source = this.#source;
     if (source.isCertainlyAbsent === undefined || this.#find(db, key) !== undefined) return false;
-    return source.isCertainlyAbsent(this.#backend.locator.locate(db, key));
+    const recordKey = this.#backend.locator.locate(db, key);
+    if (this.#isGuessing || this.ringOwners()?.holdsPop(recordKey)) return false;
+    return source.isCertainlyAbsent(recordKey);
   }
 
   #deleteIndividually(staged: StagedRecord, update: Update): UpdateResult {

@@ -10,7 +10,8 @@
  * on their own, and that saves a third of a new process's CPU time. Its threshold grows with the load.
  * Code that serves requests thus reaches it in the same short time at any rate, while a burst of
  * maintenance, which would never repay its compilation, does not. Nor does one large
- * transaction on an idle node, so only a load that lasts counts.
+ * transaction on an idle node, so only a load that lasts counts. The exception is a transaction that has
+ * already blocked the node for a long time, because compiling beside it shortens the rest.
  */
 
 export interface CompilerThresholds {
@@ -31,6 +32,8 @@ const maxTicks = 40;
 /** By then, a function has run for about as long as it takes to compile. */
 const idle: CompilerThresholds = { ticks: 200, earlyBytes: 0 };
 const quiet: CompilerThresholds = { ticks: maxTicks, earlyBytes: 250 };
+const longTickMs = 200;
+const blocked: CompilerThresholds = { ticks: 10, earlyBytes: 0 };
 
 export class CompilerPacing {
   readonly #apply: (thresholds: CompilerThresholds) => void;
@@ -49,7 +52,15 @@ export class CompilerPacing {
     if (rates.length === recentSamples) rates.shift();
     rates.push((Math.max(0, commands - this.#commands) * 1000) / samplePeriodMs);
     this.#commands = commands;
-    const next = thresholdsAt(rates.toSorted((a, b) => b - a)[lastingSamples - 1] ?? 0);
+    this.#change(thresholdsAt(rates.toSorted((a, b) => b - a)[lastingSamples - 1] ?? 0));
+  }
+
+  /** Call during a long tick. Its effect lasts until the next sample. */
+  readonly onLongTick = (workedMs: number): void => {
+    if (workedMs >= longTickMs && this.#current.ticks > blocked.ticks) this.#change(blocked);
+  };
+
+  #change(next: CompilerThresholds): void {
     if (next.ticks === this.#current.ticks && next.earlyBytes === this.#current.earlyBytes) return;
     this.#current = next;
     this.#apply(next);

@@ -55,6 +55,8 @@ export interface LifecycleHandlers {
   shutdown(): void;
   /** Called when the node stopped in order to join another ring and then failed to restart. */
   failed(error: unknown): void;
+  /** See `NodeDeps`. */
+  readonly onLongTick?: ((workedMs: number) => void) | undefined;
 }
 
 export interface LaunchedNode {
@@ -146,6 +148,7 @@ export async function launch(
       clientPort: port || server.port,
       process: () => ({ ...processInfo(), configFile: config.file }),
       shutdown: () => handlers.shutdown(),
+      onLongTick: handlers.onLongTick,
       replaces,
       restart: (member) =>
         switchToNextNode(member).then(announceNode, (error: unknown) => handlers.failed(error)),

@@ -25,15 +25,16 @@ export function tuneCompilerForSingleNode(): void {
  * In a ring, a request passes through far more functions than on a single node, so compiling them is a
  * cost of its own. `countCommands` returns the number of commands that the node has executed.
  */
-export function tuneCompilerForRing(countCommands: () => number): void {
+export function tuneCompilerForRing(countCommands: () => number): CompilerPacing | undefined {
   // Each is called too rarely to leave the interpreter soon. Starting with baseline code saves about
   // 7% of the CPU time of a new process that serves a job queue.
   setFlagsFromString('--always-sparkplug');
   // Most loops run once or twice. Without a second copy of each, a new process needs about 7% less CPU
   // time, and the optimized code is just as fast.
   setFlagsFromString('--no-turbo-loop-peeling');
-  if (process.versions.v8.startsWith('11.3.')) scheduleOptimization(countCommands);
-  else raiseInliningBudget();
+  if (process.versions.v8.startsWith('11.3.')) return scheduleOptimization(countCommands);
+  raiseInliningBudget();
+  return undefined;
 }
 
 /** V8 would stop inlining early in a chain of calls. Twice the budget saves 10 to 15% on the main thread. */
@@ -42,7 +43,7 @@ function raiseInliningBudget(): void {
 }
 
 /** Uses flags of the V8 in Node.js 20, which later versions lack. */
-function scheduleOptimization(countCommands: () => number): void {
+function scheduleOptimization(countCommands: () => number): CompilerPacing {
   // By default, V8 optimizes large functions much later than small ones. This removes most of that delay.
   setFlagsFromString('--bytecode-size-allowance-per-tick=2000');
   // A function gains a tick whenever it has executed this many bytes of bytecode.
@@ -52,4 +53,5 @@ function scheduleOptimization(countCommands: () => number): void {
     setFlagsFromString(`--max-bytecode-size-for-early-opt=${earlyBytes}`);
   });
   setInterval(() => pacing.sample(countCommands()), samplePeriodMs).unref();
+  return pacing;
 }

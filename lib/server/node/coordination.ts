@@ -205,6 +205,11 @@ export class Coordination {
     if (this.isMultiNode) this.#components.leadership.heartbeat();
   }
 
+  /** See `Leadership.onHeartbeat`. */
+  onHeartbeat(listener: (workedMs: number) => void): void {
+    this.#components.leadership.onHeartbeat(listener);
+  }
+
   /** A counter that increases whenever routing may have changed. See `ClusterDeps.routingVersion`. */
   get routingVersion(): number {
     const { ring, leadership, terms } = this.#components;

@@ -151,6 +151,8 @@ export interface NodeDeps {
   /** The actual client port, which may differ from the directive if `port` is 0. */
   readonly clientPort: number;
   process(): ProcessView;
+  /** Called during a long tick in a ring, with the CPU time that it has taken so far. */
+  readonly onLongTick?: ((workedMs: number) => void) | undefined;
   /** Called when a client sends SHUTDOWN. */
   shutdown(): void;
   /**
@@ -266,6 +268,7 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
     ...joinedRing,
   };
   const coordination = await Coordination.create(localComponents);
+  if (deps.onLongTick !== undefined) coordination.onHeartbeat(deps.onLongTick);
   const readiness = new Readiness(coordination, store, system.clock);
   const imports = createImports?.(coordination.members);
   const reporter = new RingReporter({ ...localComponents, coordination, readiness, imports });
@@ -308,7 +311,8 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
     commandDeps: dispatch.backgroundContext('sentinel').deps,
     election,
     measure: createMetricsCollector(components, dispatch),
-    countCommands: () => dispatch.statistics.commands + counts.replicatedTransactions / 2,
+    countCommands: () =>
+      dispatch.statistics.commands + (counts.replicatedTransactions + counts.forwardedRequests) / 2,
     report: () => reporter.report(),
     activity,
     notReadyReason: () => readiness.notReadyReason,

@@ -219,7 +219,8 @@ export function readBorrowedRecordKey(reader: ByteReader): RecordKey {
   return validateRecordKey(reader, reader.bytes(reader.varint()));
 }
 
-function validateRecordKey(reader: ByteReader, storageKey: Buffer): RecordKey {
+/** Parses a storage key that `reader` has supplied. */
+export function validateRecordKey(reader: ByteReader, storageKey: Buffer): RecordKey {
   const recordKey = parseRecordKey(storageKey);
   if (recordKey.slot >= slotCount) throw reader.error('has an invalid slot number');
   return recordKey;

@@ -302,10 +302,10 @@ export class RecordStaging implements ReplicaStore {
   stageSuccessors(
     incoming: readonly { readonly recordKey: RecordKey; readonly bytes: Buffer }[],
   ): readonly StagedRow[] | undefined {
-    if (incoming.length >= heartbeatMinItems) return undefined;
     let rows: StagedRow[] = [];
     let totalBytes = 0;
     for (const { recordKey, bytes } of incoming) {
+      if (incoming.length >= heartbeatMinItems) this.#rows.heartbeat();
       totalBytes += bytes.length;
       if (!hasSpaceFor(this.#deps.space, totalBytes)) return undefined;
       const staged = this.#overwrites.successor(recordKey, bytes);

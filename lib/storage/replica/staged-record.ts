@@ -279,10 +279,21 @@ export function createPlaceholderRecord(
   nowMs: number,
   record: Record = emptyRecord,
 ): StagedRecord {
-  const issue = (): Dot => ({ actor: 1, timestamp: 1 });
-  const current = { ...record, nowMs, record, elements: emptyVersionVector };
-  const stored = { ...current, localActors: noActors, issue };
-  return new StagedRecord(recordKey, undefined, { ...stored, issueFor: issue }, noElements);
+  const stored = {
+    vv: record.vv,
+    siblings: record.siblings,
+    nowMs,
+    record,
+    elements: emptyVersionVector,
+    localActors: noActors,
+    issue: issuePlaceholderDot,
+    issueFor: issuePlaceholderDot,
+  };
+  return new StagedRecord(recordKey, undefined, stored, noElements);
+}
+
+function issuePlaceholderDot(): Dot {
+  return { actor: 1, timestamp: 1 };
 }
 
 /** Stages a record that has neither a readable row nor a cached collection. */

@@ -66,6 +66,14 @@ describe('CompilerPacing', () => {
     expect(settings).to.deep.equal([idle, busyWith(20), busy]);
   });
 
+  it('optimizes early during a very long tick, and no longer', () => {
+    pacing.onLongTick(199);
+    expect(settings).to.deep.equal([idle]);
+    pacing.onLongTick(200);
+    serve(0, samplePeriodMs);
+    expect(settings).to.deep.equal([idle, busyWith(10), idle]);
+  });
+
   it('notices a load after the statistics were reset', () => {
     serve(100, 60_000);
     commands = 0;

@@ -160,6 +160,15 @@ class OrderedRecords extends LoadedRecords {
     return changed !== undefined && changed !== this.#replica.elements.collections.peek(recordKey);
   }
 
+  /** Elements without a metadata row would be revived and deleted, so they rule this out. */
+  isCertainlyAbsent(recordKey: RecordKey): boolean {
+    const { elements, rows } = this.#replica;
+    if (this.isSpeculative || this.#load.known?.has(recordKey.id)) return false;
+    if (!this.#load.admitUndeclared(recordKey) || !rows.isAbsent(recordKey)) return false;
+    if (this.isUncommitted(recordKey) || this.awaitsCommit(recordKey)) return false;
+    return !rows.mayHoldElements(recordKey) && elements.collections.peek(recordKey) === undefined;
+  }
+
   protected override openUndeclared(
     recordKey: RecordKey,
     flushedBy: Timestamp | undefined,

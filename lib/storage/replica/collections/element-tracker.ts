@@ -3,7 +3,7 @@
  * date, wakes blocked commands, and queues keys for background cleanup (dead-element-cleaner.ts).
  */
 
-import { readLatin1 } from '../../../base/bytes.ts';
+import { readLatin1, sameBytes } from '../../../base/bytes.ts';
 import { noop } from '../../../base/maybe-promise.ts';
 import type { Random } from '../../../base/runtime/interfaces.ts';
 import {
@@ -88,6 +88,8 @@ export class ElementTracker {
   #source: string | undefined;
   /** True while storing a write that was executed on another node. */
   #isRemoteWrite = false;
+  /** The last key of that write, if it is a collection. Its elements usually follow. */
+  #arrivedMeta: { readonly key: Buffer; readonly row: Buffer } | undefined;
 
   constructor(store: Store, random: Random, options: ElementTrackerOptions) {
     this.#options = options;
@@ -108,6 +110,7 @@ export class ElementTracker {
     } finally {
       this.#isRemoteWrite = before.isRemoteWrite;
       this.#source = before.source;
+      this.#arrivedMeta = undefined;
     }
   }
 
@@ -231,7 +234,9 @@ export class ElementTracker {
     if (!this.#isRemoteWrite) return;
     const meta = parentRecordKey(element);
     this.#countArrival(meta);
-    const metaRow = this.#collectionRow(meta);
+    const arrived = this.#arrivedMeta;
+    const hasArrived = arrived !== undefined && sameBytes(arrived.key, meta.storageKey);
+    const metaRow = hasArrived ? arrived.row : this.#collectionRow(meta);
     if (metaRow === undefined) enqueue(this.#hidden, meta);
     else if (supersedesElement(metaRow, row)) enqueue(this.#trimmed, meta);
   }
@@ -314,6 +319,8 @@ export class ElementTracker {
       directory.discard(recordKey);
     if (!sameGeneration && row !== undefined) this.onKeyReplaced(recordKey, row);
     const hasElements = row !== undefined && storedCollectionKind(row) !== 0;
+    if (this.#isRemoteWrite)
+      this.#arrivedMeta = hasElements ? { key: recordKey.storageKey, row } : undefined;
     if (hasElements && isPackedRow(row)) this.onPacks(recordKey, previous, row);
     if (hasElements && hasNewSnapshot(previous, row)) this.onSnapshot(recordKey);
     if (hasElements && this.#isRemoteWrite && hasSiblings(row))
