@@ -49,6 +49,12 @@ export function matchesScanPattern(pattern: Buffer, name: Buffer): boolean {
   return (pattern.length === 1 && pattern[0] === star) || globMatches(pattern, name);
 }
 
+/** Returns the bytes with which every match of the pattern starts. It stops at an escape. */
+export function literalPrefixOf(pattern: Buffer): Buffer {
+  const end = pattern.findIndex((byte) => [star, question, open, backslash].includes(byte));
+  return end < 0 ? pattern : pattern.subarray(0, end);
+}
+
 /**
  * Matches one byte against the token at `at`, which must not be `*`. Returns the offset of the next
  * token, or `mismatch`.

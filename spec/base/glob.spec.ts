@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { globMatches } from '../../lib/base/glob.ts';
+import { globMatches, literalPrefixOf } from '../../lib/base/glob.ts';
 
 function matches(pattern: string, text: string, ignoreCase = false): boolean {
   return globMatches(Buffer.from(pattern, 'latin1'), Buffer.from(text, 'latin1'), ignoreCase);
@@ -81,5 +81,13 @@ describe('glob', () => {
   it('avoids exponential backtracking on a pattern with many stars', () => {
     expect(matches('a*'.repeat(500).concat('b'), 'a'.repeat(1000))).to.equal(false);
     expect(matches('*[a-z]'.repeat(200).concat('!'), 'a'.repeat(1000))).to.equal(false);
+  });
+});
+
+describe('literalPrefixOf', () => {
+  it('returns the bytes before the first special one', () => {
+    const prefixOf = (pattern: string) => String(literalPrefixOf(Buffer.from(pattern)));
+    const patterns = ['user:*', 'a?c*', 'a[bc]', 'a\\*', '*a', 'plain'];
+    expect(patterns.map(prefixOf)).to.deep.equal(['user:', 'a', 'a', 'a', '', 'plain']);
   });
 });

@@ -30,6 +30,7 @@ const bodies: readonly (readonly [kind: number, target: string])[] = [
   [peerKinds.wake, 'wakeup'],
   [peerKinds.leaveWait, 'wait cancellation'],
   [peerKinds.scan, 'scan'],
+  [peerKinds.scanLive, 'scan of live keys'],
   [peerKinds.count, 'scan'],
   [peerKinds.randomKey, 'scan'],
   [peerKinds.transfer, 'transfer'],

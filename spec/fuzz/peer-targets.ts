@@ -87,6 +87,7 @@ import {
   decodeScanPage,
   encodeScan,
   encodeScanPage,
+  type ScanRequest,
 } from '../../lib/replication/scans/ring-scan.ts';
 import { FlushTimestamps } from '../../lib/storage/records/flush-timestamps.ts';
 import { KeyLocator, type RecordKey } from '../../lib/storage/records/record-key.ts';
@@ -302,12 +303,19 @@ export const peerTargets: readonly FuzzTarget[] = [
     read: decodeFlush,
     sized: (count) => ({ timestamp: 77, dbs: generateArray(count, () => 1) }),
   }),
-  codecTarget('scan', {
+  codecTarget<ScanRequest>('scan', {
     values: [undefined, SlotSet.of([{ start: 5, end: 900 }])].map((slots) => ({
       ...{ db: 1, from: 2 ** 40, count: 10, ...(slots && { slots }) },
     })),
     write: encodeScan,
     read: decodeScan,
+  }),
+  codecTarget<ScanRequest>('scan of live keys', {
+    values: [undefined, SlotSet.of([{ start: 5, end: 900 }])].map((slots) => ({
+      ...{ db: 1, from: 2 ** 40, count: 10, prefix: Buffer.from('user:'), ...(slots && { slots }) },
+    })),
+    write: encodeScan,
+    read: (body) => decodeScan(body, true),
   }),
   codecTarget('page of a scan', {
     values: [scannedOf(0), scannedOf(9)],

@@ -1,6 +1,6 @@
 /** SCAN over a database whose keys are a small part of the records. */
 import { expect } from 'chai';
-import { keyFamilies } from '../../lib/storage/engine/keys.ts';
+import { keyFamilies, parseDataKey } from '../../lib/storage/engine/keys.ts';
 import { SimRing } from './sim-ring.ts';
 
 const range = (length: number): number[] => Array.from({ length }, (_, at) => at);
@@ -68,6 +68,24 @@ describe('key lists', () => {
       expect(await (nodes === 1 ? scanList : scan)(ring)).to.deep.equal([...keys, 'last'].sort());
     });
   }
+
+  it('let a literal prefix skip the rows of other keys', async () => {
+    const { ring } = await filled(1);
+    await scan(ring);
+    await ring.time.run(ring.stop(0));
+    await ring.time.run(ring.start(0));
+    const { disk } = ring.at(0);
+    const get = disk.get.bind(disk);
+    const read = new Set<string>();
+    disk.get = (key, ...rest) => {
+      if (key[0] === keyFamilies.data) read.add(String(parseDataKey(key).key));
+      return get(key, ...rest);
+    };
+    expect(await ring.run(0, 'KEYS', 'hash7?')).to.have.members(
+      range(10).map((at) => `hash7${at}`),
+    );
+    expect(new Set([...read].map((key) => key.slice(0, 5)))).to.deep.equal(new Set(['hash7']));
+  });
 
   it('are dropped if an entry is corrupt', async () => {
     const { ring, keys } = await filled(1);

@@ -244,6 +244,19 @@ export const mutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'Q3a',
+    why: 'SCAN returns a key that only some owners show, without asking for their deletes',
+    only: 'usual',
+    spec: 'spec/replication/scans/ring-scan.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/scans/ring-scan.ts',
+        find: '({ missing }) => missing > 0',
+        replace: '({ missing }) => missing > 9',
+      },
+    ],
+  },
+  {
     name: 'Q4',
     why: 'WAIT counts owners that lack the write',
     only: 'usual',

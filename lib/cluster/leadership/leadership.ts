@@ -70,7 +70,7 @@ const heartbeatIntervalMs = 100;
  */
 const longTickSteps = 500;
 /** Reading the clock costs as much as a short step. */
-const stepsPerClockReading = 8;
+const stepsPerClockReading = 10;
 /** These timeouts and `drainTimeoutMs` count toward the 9 s allowed for a clean shutdown. */
 const stepDownTimeoutMs = 1000;
 const shutdownTimeoutMs = 500;

@@ -122,6 +122,8 @@ export const peerMessages = {
   elements: foreground(26, 'read'),
   /** Reads the next records of a database. */
   scan: foreground(14, 'read'),
+  /** Like `scan`, for the live keys that have a prefix. */
+  scanLive: foreground(43, 'read'),
   /** Counts the receiver's records of a database. */
   count: foreground(15, 'read'),
   randomKey: foreground(16, 'read'),

@@ -59,7 +59,7 @@ async function keysInSlot(
   const search = async (stored: number, pageKeys: number, scope?: 'whole ring'): Promise<void> => {
     const end = BigInt(stored + 1) << 32n;
     for (let cursor = BigInt(stored) << 32n; cursor < end && found.length < count; ) {
-      const page = await coordinator.scan(0, cursor, pageKeys, scope);
+      const page = await coordinator.scan(0, cursor, pageKeys, { scope });
       for (const key of page.keys)
         if (slotOf(key) === slot && deps.cluster.placement.slotOf(key) === stored) found.push(key);
       cursor = page.cursor === 0n ? end : page.cursor;

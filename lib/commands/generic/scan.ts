@@ -5,7 +5,7 @@
  */
 
 import { mapKey, ownedCopy } from '../../base/bytes.ts';
-import { matchesScanPattern } from '../../base/glob.ts';
+import { literalPrefixOf, matchesScanPattern } from '../../base/glob.ts';
 import { andThen, Deferred, type MaybePromise } from '../../base/maybe-promise.ts';
 import { sleepFor } from '../../base/runtime/interfaces.ts';
 import { yieldToEventLoop } from '../../base/runtime/time-slicing.ts';
@@ -27,6 +27,8 @@ import { typeNameOf } from './types.ts';
 const defaultScanCount = 10;
 /** SCAN keeps going until it has examined this many keys, unless it finds COUNT matches first. */
 const minExaminedKeys = 1000;
+/** The part of a pattern's literal start that is sent to other members. */
+const maxPrefixBytes = 256;
 /**
  * A transaction is re-executed for every SCAN page that it requests, so page sizes double up to
  * this limit. Otherwise a script that scans 1000 keys ten at a time would run 100 times. A page of
@@ -92,15 +94,17 @@ async function scanMatching(
 ): Promise<KeyScanPage> {
   const { db } = call.session;
   const found: Buffer[] = [];
+  const prefix = literalPrefixOf(pattern.subarray(0, maxPrefixBytes));
   let cursor = from;
   for (let examined = 0; ; await yieldToEventLoop(call.deps.system.timers)) {
     const wanted = examined < count ? count - examined : examined;
     const size = Math.min(wanted, maxScanPageKeys);
-    const page = await call.coordinator.scan(db, cursor, size);
+    const page = await call.coordinator.scan(db, cursor, size, { prefix });
     found.push(...matching(page.keys, pattern));
     cursor = page.cursor;
     examined += size;
-    const isFull = found.length >= count || examined >= minExaminedKeys;
+    const hasSkippedMany = prefix.length > 0 && page.keys.length < size;
+    const isFull = found.length >= count || examined >= minExaminedKeys || hasSkippedMany;
     if (cursor === 0n || (examined >= count && isFull)) return { cursor, keys: found };
   }
 }

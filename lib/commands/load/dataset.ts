@@ -19,7 +19,9 @@ export async function isDatasetEmpty(call: CommandContext): Promise<boolean> {
     // The count is an estimate, and includes keys that have just expired.
     let cursor = 0n;
     do {
-      const page = await call.coordinator.scan(db, cursor, maxScanPageKeys, 'whole ring');
+      const page = await call.coordinator.scan(db, cursor, maxScanPageKeys, {
+        scope: 'whole ring',
+      });
       if (page.keys.length > 0) return false;
       cursor = page.cursor;
     } while (cursor !== 0n);

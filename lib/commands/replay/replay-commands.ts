@@ -117,7 +117,7 @@ async function deleteSlots({ coordinator, deps }: CommandContext, bounds: Args):
     if ((await coordinator.counts(db, 'whole ring')).keys === 0) continue;
     let cursor = 0n;
     do {
-      const page = await coordinator.scan(db, cursor, maxScanPageKeys, 'whole ring');
+      const page = await coordinator.scan(db, cursor, maxScanPageKeys, { scope: 'whole ring' });
       const keys = page.keys.filter((key) => isDeleted(slotOf(key)));
       await Promise.all(keys.map((key) => coordinator.update(db, key, { kind: 'delete' })));
       cursor = page.cursor;

@@ -163,7 +163,7 @@ async function* serializeDatabase(
   let cursor = 0n;
   let count = 1;
   do {
-    const page = await call.coordinator.scan(db, cursor, maxScanPageKeys, 'whole ring');
+    const page = await call.coordinator.scan(db, cursor, maxScanPageKeys, { scope: 'whole ring' });
     for (let from = 0; from < page.keys.length; ) {
       const keys = page.keys.slice(from, from + count);
       const reads = groupByCoordinator(call, db, keys).map((group) =>

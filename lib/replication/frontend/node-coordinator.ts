@@ -31,6 +31,7 @@ import type {
   PutRequest,
   QuorumOverrides,
   ReadOptions,
+  ScanOptions,
   UpdateResult,
   WriteOptions,
 } from '../operations/coordinator.ts';
@@ -211,9 +212,9 @@ export class NodeCoordinator implements Coordinator, MultiKeyAccess {
     db: number,
     cursor: bigint,
     count: number,
-    scope?: KeyspaceScope,
+    options?: ScanOptions,
   ): MaybePromise<KeyScanPage> {
-    return this.#afterAllWrites(() => this.#reader().scan(db, cursor, count, scope));
+    return this.#afterAllWrites(() => this.#reader().scan(db, cursor, count, options));
   }
 
   randomKey(db: number): MaybePromise<Buffer | undefined> {

@@ -49,6 +49,9 @@ export function serveReplicaRequests(deps: PeerServiceDeps): void {
   transport.handle(peerKinds.scan, ({ body }) =>
     scanLocalPage(deps, decodeScan(body)).then(encodeScanPage),
   );
+  transport.handle(peerKinds.scanLive, ({ body }) =>
+    scanLocalPage(deps, decodeScan(body, true)).then(encodeScanPage),
+  );
   transport.handle(peerKinds.count, ({ body }) =>
     encodeKeyCounts(localKeyCounts(deps, decodeDatabase(body))),
   );

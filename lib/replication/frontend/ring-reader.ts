@@ -30,6 +30,7 @@ import type {
   PlainReadOptions,
   QuorumOverrides,
   ReadOptions,
+  ScanOptions,
 } from '../operations/coordinator.ts';
 import type { Quorum } from '../operations/quorum-policy.ts';
 import { isQuorum } from '../ordered/election-core.ts';
@@ -224,12 +225,12 @@ export class RingReader implements KeyspaceReader, GroupReader {
     db: number,
     cursor: bigint,
     count: number,
-    scope?: KeyspaceScope,
+    { prefix, scope }: ScanOptions = {},
   ): MaybePromise<KeyScanPage> {
     const from = Number(cursor);
     const slots = this.#masterSlots(db, scope);
-    if (slots !== undefined) return slots.scan(this.#deps, from, count);
-    return scanRing(this.#deps, { db, from, count });
+    if (slots !== undefined) return slots.scan(this.#deps, from, count, prefix);
+    return scanRing(this.#deps, { db, from, count, prefix });
   }
 
   randomKey(db: number): MaybePromise<Buffer | undefined> {

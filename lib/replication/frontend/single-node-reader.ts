@@ -21,6 +21,7 @@ import type {
   KeysCoordinator,
   KeyspaceReader,
   PlainReadOptions,
+  ScanOptions,
 } from '../operations/coordinator.ts';
 import type { OperationCounts } from '../operations/operation-counts.ts';
 import type { Quorum } from '../operations/quorum-policy.ts';
@@ -123,9 +124,14 @@ export class SingleNodeReader implements KeyspaceReader {
     return this.#replica.readRecord(this.#locator.locate(db, key));
   }
 
-  async scan(db: number, cursor: bigint, count: number): Promise<KeyScanPage> {
+  async scan(
+    db: number,
+    cursor: bigint,
+    count: number,
+    options?: ScanOptions,
+  ): Promise<KeyScanPage> {
     await this.#options.readable();
-    const page = await this.#scanner.page(db, Number(cursor), count);
+    const page = await this.#scanner.page(db, Number(cursor), count, options?.prefix);
     return { cursor: BigInt(page.next ?? 0), keys: page.keys };
   }
 

@@ -84,6 +84,12 @@ export interface PutRequest {
  */
 export const maxScanPageKeys = 1000;
 
+export interface ScanOptions {
+  readonly scope?: KeyspaceScope | undefined;
+  /** Keys that do not start with these bytes may be left out. */
+  readonly prefix?: Buffer | undefined;
+}
+
 /** One page of SCAN results. The cursor is 0 on the last page. */
 export interface KeyScanPage {
   readonly cursor: bigint;
@@ -224,7 +230,7 @@ export interface Coordinator {
   /**
    * Returns a page of live keys. Keys with the same (slot, hash32) are never split across pages.
    */
-  scan(db: number, cursor: bigint, count: number, scope?: KeyspaceScope): MaybePromise<KeyScanPage>;
+  scan(db: number, cursor: bigint, count: number, options?: ScanOptions): MaybePromise<KeyScanPage>;
   randomKey(db: number): MaybePromise<Buffer | undefined>;
   counts(db: number, scope?: KeyspaceScope): MaybePromise<DatabaseCounts>;
   /** Empties the databases by recording a flush timestamp that hides all earlier writes. */

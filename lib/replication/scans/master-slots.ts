@@ -25,9 +25,9 @@ export class MasterSlots {
     this.#counts = counts;
   }
 
-  scan(deps: RingScanDeps, from: number, count: number): Promise<KeyScanPage> {
+  scan(deps: RingScanDeps, from: number, count: number, prefix?: Buffer): Promise<KeyScanPage> {
     const slots = this.#maps.ownSlots();
-    return scanRing(deps, { db: clusterDatabase, from, count, slots });
+    return scanRing(deps, { db: clusterDatabase, from, count, slots, prefix });
   }
 
   /** Falls back to scanning the slots while the per-slot counters are being rebuilt. */

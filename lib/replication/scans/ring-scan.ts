@@ -1,27 +1,30 @@
 /**
  * Implements SCAN, KEYS, RANDOMKEY and DBSIZE across the ring.
  *
- * For each SCAN page, every live member returns its next records in the ring-wide key order. The
- * owners' entries are merged, and the newest winning sibling determines whether a key exists. The
+ * For each SCAN page, every live member returns its next live keys in the ring-wide key order. The
  * page ends where the shortest response ends. N-W+1 owners of each partition in the page must
  * respond, so that every acknowledged write is seen. No state is kept between pages. Entries from
  * future and former owners are ignored, because they may include keys deleted long ago.
+ *
+ * If the owners disagree about a key, the rest of the page is read again with deleted and expired
+ * records, and the newest winning sibling determines whether a key exists.
  *
  * DBSIZE sums the counts of the members in the read layout, which count each key N times, and
  * includes records that a former owner has not dropped yet. While members are down, the sum is
  * scaled by the fraction of partition replicas that the remaining members own.
  */
 
+import { mapDefined } from '../../base/arrays.ts';
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
-import { ownedCopy } from '../../base/bytes.ts';
+import { emptyBytes, ownedCopy } from '../../base/bytes.ts';
 import { hashableKey } from '../../base/hashable.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import type { Layout } from '../../model/ring/layout.ts';
 import { SlotSet, slotSetBytes } from '../../model/ring/slot-set.ts';
 import { slotCount } from '../../model/ring/slots.ts';
-import { slotAt } from '../../storage/engine/keys.ts';
+import { scanCursorStep, slotAt } from '../../storage/engine/keys.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import { expiringKeysCounter, liveKeysCounter } from '../../storage/records/counters.ts';
 import type { KeyScanner } from '../../storage/replica/scanner.ts';
@@ -47,53 +50,93 @@ export interface ScanRequest {
   readonly count: number;
   /** Restricts the scan to these slots. Defaults to all slots. */
   readonly slots?: SlotSet | undefined;
+  /** A member that receives a prefix, even an empty one, returns only the live keys that have it. */
+  readonly prefix?: Buffer | undefined;
 }
 
-export async function scanRing(
+interface MergedKey {
+  winner: ReplicaScanEntry;
+  /** The number of owners that have responded without this key. */
+  missing: number;
+}
+
+interface MergedPage {
+  /** The first position that the page does not cover. */
+  readonly next: number;
+  /** In scan order. */
+  readonly keys: readonly MergedKey[];
+}
+
+/** The page may include keys without the prefix. */
+export async function scanRing(deps: RingScanDeps, request: ScanRequest): Promise<KeyScanPage> {
+  const { db, count, slots, prefix = emptyBytes } = request;
+  const readAll = (from: number, left: number): Promise<MergedPage> =>
+    mergePages(deps, { db, from, count: left, slots });
+  if (!deps.ring.allSupport('version-0.4')) return toScanPage(await readAll(request.from, count));
+  const live = await mergePages(deps, { ...request, prefix });
+  const position = live.keys.find(({ missing }) => missing > 0)?.winner.position;
+  if (position === undefined) return toScanPage(live);
+  const from = Math.max(request.from, position - (position % scanCursorStep));
+  const agreed = live.keys.filter(({ winner }) => winner.position < from);
+  const { next, keys } = await readAll(from, Math.max(1, count - agreed.length));
+  return toScanPage({ next, keys: [...agreed, ...keys] });
+}
+
+function toScanPage({ next, keys }: MergedPage): KeyScanPage {
+  return {
+    cursor: next >= scanPositionEnd ? 0n : BigInt(next),
+    keys: mapDefined(keys, ({ winner }) => (winner.visible ? winner.key : undefined)),
+  };
+}
+
+async function mergePages(
   deps: RingScanDeps,
   request: ScanRequest,
   deadlineMs: number = deps.system.clock.monotonicMs() + deps.settings().timeoutMs,
-): Promise<KeyScanPage> {
+): Promise<MergedPage> {
   const { ring, system } = deps;
   const { readLayout } = ring;
-  const responses = await queryAllMembers(deps, peerKinds.scan, encodeScan(request), {
+  const kind = request.prefix === undefined ? peerKinds.scan : peerKinds.scanLive;
+  const responses = await queryAllMembers(deps, kind, encodeScan(request), {
     runLocally: () => scanLocalPage(deps, request),
     decode: decodeScanPage,
     timeoutMs: Math.max(0, deadlineMs - system.clock.monotonicMs()),
   });
   // The layout has changed, and a new owner may have responded before it finished bootstrapping.
-  if (ring.readLayout !== readLayout) return scanRing(deps, request, deadlineMs);
+  if (ring.readLayout !== readLayout) return mergePages(deps, request, deadlineMs);
   const next = Math.min(...responses.map(({ response }) => response.next ?? scanPositionEnd));
-  const gap = coverageError(deps, request, {
-    to: next,
-    responders: responses.map(({ member }) => member),
-  });
+  const responders = responses.map(({ member }) => member);
+  const gap = coverageError(deps, request, { to: next, responders });
   if (gap !== undefined) throw gap;
-  const winners = new Map<string, ReplicaScanEntry>();
+  const merged = new Map<string, MergedKey>();
   for (const { member, response } of responses) {
     for (const entry of response.entries) {
       if (entry.position >= next) break;
-      if (!ring.ownersOf(slotAt(entry.position)).includes(member)) continue;
+      const owners = ring.ownersOf(slotAt(entry.position));
+      if (!owners.includes(member)) continue;
       const id = hashableKey(entry.key);
-      const other = winners.get(id);
-      if (other === undefined || isNewer(entry, other)) winners.set(id, entry);
+      const other = merged.get(id);
+      if (other === undefined) {
+        const responded = owners.filter((owner) => responders.includes(owner)).length;
+        merged.set(id, { winner: entry, missing: responded - 1 });
+        continue;
+      }
+      other.missing -= 1;
+      if (isNewer(entry, other.winner)) other.winner = entry;
     }
   }
-  const live = [...winners.values()].filter(({ visible }) => visible);
-  live.sort((a, b) => a.position - b.position || Buffer.compare(a.key, b.key));
-  return {
-    cursor: next >= scanPositionEnd ? 0n : BigInt(next),
-    keys: live.map(({ key }) => key),
-  };
+  const keys = [...merged.values()].sort(
+    ({ winner: a }, { winner: b }) => a.position - b.position || Buffer.compare(a.key, b.key),
+  );
+  return { next, keys };
 }
 
 /** Returns this node's contribution to a SCAN page. */
 export function scanLocalPage(
   { scanner }: { readonly scanner: KeyScanner },
-  request: ScanRequest,
+  { db, from, count, slots, prefix }: ScanRequest,
 ): Promise<ReplicaScanPage> {
-  const { db, from, count, slots } = request;
-  return scanner.ringPage(db, { from, to: scanPositionEnd, slots }, count);
+  return scanner.ringPage(db, { from, to: scanPositionEnd, slots, prefix }, count);
 }
 
 function isNewer(a: ReplicaScanEntry, b: ReplicaScanEntry): boolean {
@@ -191,15 +234,18 @@ export async function randomKeyOfRing(deps: RingScanDeps, db: number): Promise<B
   return undefined;
 }
 
-export function encodeScan({ db, from, count, slots }: ScanRequest): Buffer {
+/** u8 db | from (7) | varint count | length-prefixed prefix, only in `scanLive` | optional slot bitmap */
+export function encodeScan({ db, from, count, slots, prefix }: ScanRequest): Buffer {
   const writer = new ByteWriter(16).byte(db).timestamp(from).varint(count);
+  if (prefix !== undefined) writer.lengthPrefixed(prefix);
   if (slots !== undefined) writer.bytes(slots.bytes);
   return writer.finish();
 }
 
-export function decodeScan(body: Buffer): ScanRequest {
+export function decodeScan(body: Buffer, hasPrefix = false): ScanRequest {
   const reader = new ByteReader('a scan request', body);
-  const request = { db: reader.byte(), from: reader.timestamp(), count: reader.varint() };
+  const start = { db: reader.byte(), from: reader.timestamp(), count: reader.varint() };
+  const request = hasPrefix ? { ...start, prefix: reader.copy(reader.varint()) } : start;
   const rest = reader.rest();
   if (rest.length === 0) return request;
   if (rest.length !== slotSetBytes) throw reader.error('has a slot bitmap of the wrong length');

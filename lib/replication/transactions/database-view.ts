@@ -35,11 +35,11 @@ export class DatabaseView {
   }
 
   /** Keys written by the transaction are returned on the last page. */
-  scan(cursor: bigint, count: number): MaybePromise<KeyScanPage> {
+  scan(cursor: bigint, count: number, prefix?: Buffer): MaybePromise<KeyScanPage> {
     const written = this.#written();
     const page = this.#changes.isFlushed
       ? { cursor: 0n, keys: [] }
-      : this.#outside.scan(this.#db, cursor, count);
+      : this.#outside.scan(this.#db, cursor, count, { prefix });
     return andThen<KeyScanPage, KeyScanPage>(page, ({ cursor: next, keys }) => {
       const others = keys.filter((key) => !written.has(hashableKey(key)));
       if (next !== 0n) return { cursor: next, keys: others };

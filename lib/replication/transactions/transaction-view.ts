@@ -48,6 +48,7 @@ import type {
   PlainReadOptions,
   PutRequest,
   ReadOptions,
+  ScanOptions,
   UpdateResult,
   WriteOptions,
 } from '../operations/coordinator.ts';
@@ -615,8 +616,13 @@ export class TransactionView implements Coordinator, TransactionChanges, StringC
     return this.#backend.withoutTrimmedActors?.(recordKey, seen) ?? seen;
   }
 
-  scan(db: number, cursor: bigint, count: number): MaybePromise<KeyScanPage> {
-    return this.#database(db).scan(cursor, count);
+  scan(
+    db: number,
+    cursor: bigint,
+    count: number,
+    options?: ScanOptions,
+  ): MaybePromise<KeyScanPage> {
+    return this.#database(db).scan(cursor, count, options?.prefix);
   }
 
   randomKey(db: number): MaybePromise<Buffer | undefined> {

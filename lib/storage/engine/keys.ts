@@ -131,6 +131,16 @@ export function parseDataKey(bytes: Buffer): DataKey {
   return { slot, hash32, db, key: bytes.subarray(at, end), element: bytes.subarray(end) };
 }
 
+/** True if the client's key starts with `prefix`. Throws `corrupt` if `bytes` is not a data key. */
+export function hasClientKeyPrefix(bytes: Buffer, prefix: Buffer): boolean {
+  if (prefix.length === 0) return true;
+  const { at, end } = clientKeyBounds(bytes);
+  if (end - at < prefix.length) return false;
+  for (let index = 0; index < prefix.length; index += 1)
+    if (bytes[at + index] !== prefix[index]) return false;
+  return true;
+}
+
 /** Throws `corrupt` if the bytes are not a data key. */
 export function parseKeyLocation(bytes: Buffer): KeyLocation {
   topLevelKeyLength(bytes);

@@ -5,6 +5,7 @@
  * repeated if the data is unchanged.
  */
 
+import { emptyBytes } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import { newWinnerView } from '../../model/causal/record-codec.ts';
@@ -14,6 +15,7 @@ import { collectionKeyOf, elementRange, isElementKey } from '../engine/element-k
 import {
   databaseOf,
   dataRange,
+  hasClientKeyPrefix,
   parseDataKey,
   scanCursorStep,
   scanPositionOf,
@@ -54,13 +56,15 @@ export interface ScanRange {
   readonly to: number;
   /** Defaults to all slots. */
   readonly slots?: SlotSet | undefined;
+  /** If set, only live keys that start with these bytes are wanted. */
+  readonly prefix?: Buffer | undefined;
 }
 
 /** Exclusive upper bound of all scan positions. */
 export const scanPositionEnd = slotCount * 2 ** 32;
 
 /** How many rows are read at once. */
-const fetchRows = 256;
+const fetchRows = 1024;
 /**
  * Limits the rows examined per page, including those of other databases, to a multiple of the
  * requested count. The minimum allows a few milliseconds of work so that sparse scans make
@@ -87,12 +91,16 @@ export class KeyScanner {
   }
 
   /**
-   * Returns about `count` visible keys of `db`, starting at position `from`. Corrupt records are
-   * skipped, because no other replica is consulted and the remaining keys must still be listed.
+   * Returns about `count` visible keys of `db` that have the prefix, starting at position `from`.
+   * Corrupt records are skipped, because no other replica is consulted and the remaining keys must
+   * still be listed.
    */
-  async page(db: number, from: number, count: number): Promise<ScanPage> {
-    const { next, found } = await this.select(db, from, count, (key, row) =>
-      this.#replica.valueReader.isVisible(db, row) ? parseDataKey(key).key : undefined,
+  async page(db: number, from: number, count: number, prefix?: Buffer): Promise<ScanPage> {
+    const range = { from, to: scanPositionEnd, prefix };
+    const { next, found } = await this.#collect(db, range, count, (key, row) =>
+      unlessCorrupt(() => this.#isLiveKeyOf(db, key, row, prefix))
+        ? parseDataKey(key).key
+        : undefined,
     );
     return { next, keys: found };
   }
@@ -110,13 +118,17 @@ export class KeyScanner {
   }
 
   /**
-   * Returns about `count` entries of `db` for a scan across replicas. Deleted and expired records
-   * are included because another replica may still have the key; the entry with the highest (order,
-   * timestamp) wins.
+   * Returns about `count` entries of `db` for a scan across replicas. Without a prefix, deleted and
+   * expired records are included, because another replica may still have the key; the entry with the
+   * highest (order, timestamp) wins.
    */
   async ringPage(db: number, range: ScanRange, count: number): Promise<ReplicaScanPage> {
+    const { prefix } = range;
     const { next, found } = await this.#collect(db, range, count, (key, row) => {
-      const rank = this.#isKeyOf(db, key, row) && this.#replica.valueReader.rankOf(db, row);
+      const isWanted = prefix
+        ? this.#isLiveKeyOf(db, key, row, prefix)
+        : this.#isKeyOf(db, key, row);
+      const rank = isWanted && this.#replica.valueReader.rankOf(db, row);
       return rank
         ? { position: scanPositionOf(key), key: parseDataKey(key).key, ...rank }
         : undefined;
@@ -144,7 +156,7 @@ export class KeyScanner {
       const to = Math.min(range.to, completeBelow);
       try {
         const next = await this.#walk({ ...range, to }, count, take, (keys) =>
-          keyLists.cursor(db, keys),
+          keyLists.cursor(db, keys, range.prefix),
         );
         if (keyLists.of(db) === list)
           return { next: next ?? (to < range.to ? to : undefined), found };
@@ -276,6 +288,12 @@ export class KeyScanner {
       }
     }
     return undefined;
+  }
+
+  /** Like `isKeyOf` for a live key with the prefix. Other keys are ruled out before their rows are read. */
+  #isLiveKeyOf(db: number, key: Buffer, row: Buffer, prefix: Buffer = emptyBytes): boolean {
+    if (!hasClientKeyPrefix(key, prefix) || !this.#isKeyOf(db, key, row)) return false;
+    return this.#replica.valueReader.isVisible(db, row);
   }
 
   /** True if this is a top-level key of `db`. Throws `corrupt` if its key or row is damaged. */

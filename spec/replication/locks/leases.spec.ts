@@ -146,8 +146,8 @@ describe('an acquired lease', () => {
     const [a, b] = [harness.node('a'), harness.node('b')];
     const isGrantor = a.deps.ring.coordinatorOf(recordKey.slot) === a.deps.ring.self;
     const { deps } = isGrantor ? b : a;
-    const listeners = new Set<() => void>();
-    const onHeartbeat = (listener: () => void) => {
+    const listeners = new Set<(workedMs: number) => void>();
+    const onHeartbeat = (listener: (workedMs: number) => void) => {
       listeners.add(listener);
       return () => void listeners.delete(listener);
     };
@@ -169,7 +169,7 @@ describe('an acquired lease', () => {
       { ...deps, leadership, transport, commitMessages },
       new LockTable(),
     ).acquire([recordKey], announcedCoordinators(deps.ring));
-    for (const listener of listeners) listener();
+    for (const listener of listeners) listener(0);
     lease.release();
     expect(sent).to.deep.equal([
       peerKinds.acquireLease,

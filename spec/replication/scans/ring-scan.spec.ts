@@ -61,6 +61,37 @@ describe('ring-wide SCAN', () => {
     await harness.end();
   });
 
+  it('returns the newest state of keys on which the owners disagree', async () => {
+    const harness = await ReplicationHarness.of(3, 'abc', { n: 3, w: 2 });
+    const deleted = removeSiblings(value, value.vv);
+    // By position modulo 3: live everywhere, deleted except on c, and not yet written on a.
+    for (const [at, recordKey] of recordKeys.entries()) {
+      for (const [name, node] of harness.nodes) {
+        if (at % 3 === 2 && name === 'a') continue;
+        await node.mergeRecord(recordKey, at % 3 === 1 && name !== 'c' ? deleted : value);
+      }
+    }
+    const expected = recordKeys.filter((_, at) => at % 3 !== 1).map(nameOf);
+    expect(await scanKeys(harness, 'c')).to.deep.equal(expected.sort());
+    await harness.end();
+  });
+
+  it('fills a page only with live keys that have the prefix', async () => {
+    const harness = await ReplicationHarness.of(4, 'abc', { n: 3, w: 2 });
+    const deleted = removeSiblings(value, value.vv);
+    for (const [at, recordKey] of recordKeys.entries())
+      for (const node of harness.nodes.values())
+        await node.mergeRecord(recordKey, at < 26 ? deleted : value);
+    const scan = async (count: number, prefix?: Buffer) => {
+      const request = { db: 0, from: 0, count, prefix };
+      const { cursor, keys } = await harness.time.run(scanRing(harness.node('a').deps, request));
+      return [cursor, ...keys.map(String).sort()];
+    };
+    expect(await scan(5)).to.deep.equal([0n, 'k26', 'k27', 'k28', 'k29']);
+    expect(await scan(2, Buffer.from('k27'))).to.deep.equal([0n, 'k27']);
+    await harness.end();
+  });
+
   it('ignores entries from a member that does not own the slot', async () => {
     const harness = await ReplicationHarness.of(2, 'abcd', { n: 2, w: 2 });
     const held = recordKeys.filter((recordKey) => !harness.node('a').owns(recordKey));

@@ -13,7 +13,7 @@ import { allocPooled, copyUnlessLarge, emptyBytes } from '../../../base/bytes.ts
 import { StoreError } from '../../../base/errors.ts';
 import { isPromise, noop } from '../../../base/maybe-promise.ts';
 import type { StoreChange } from '../../engine/batch-row.ts';
-import { familyRange, keyFamilies } from '../../engine/keys.ts';
+import { familyRange, hasClientKeyPrefix, keyFamilies } from '../../engine/keys.ts';
 import { encodeMetadataRow } from '../../engine/node-metadata.ts';
 import type { Crc32 } from '../../engine/row.ts';
 import type { Cursor, KeyRange, StorageEntry } from '../../engine/storage.ts';
@@ -127,8 +127,11 @@ export class KeyLists {
     if (2 * this.#store.counter(liveKeysCounter(db)) > this.#store.records) this.#drop(db);
   }
 
-  /** Returns the database's top-level rows in a range of data keys for which the list is complete. */
-  cursor(db: number, { from, to }: KeyRange): Cursor {
+  /**
+   * Returns the database's top-level rows in a range of data keys for which the list is complete. Keys
+   * without the prefix are not read, and get an empty row.
+   */
+  cursor(db: number, { from, to }: KeyRange, prefix: Buffer = emptyBytes): Cursor {
     const end =
       to[0] === keyFamilies.data ? entryKey(db, to) : Buffer.of(keyFamilies.keyList, db, 0xff);
     const entries = this.#store.cursor({ from: entryKey(db, from), to: end });
@@ -140,7 +143,7 @@ export class KeyLists {
         for (const entry of page) {
           const key = Buffer.from(entry.key.subarray(1));
           key[0] = keyFamilies.data;
-          const read = this.#read(key);
+          const read = hasClientKeyPrefix(key, prefix) ? this.#read(key) : emptyBytes;
           const value = isPromise(read) ? await read : read;
           if (value !== undefined) rows.push({ key, value });
         }
