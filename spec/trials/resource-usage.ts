@@ -89,12 +89,12 @@ export function checkUsageIsStable(
 }
 
 /**
- * Sums the sizes of files whose names contain `kind`, excluding the ballast file that reserves disk
+ * Sums the sizes of files whose names contain `kind`, excluding the ballast files that reserve disk
  * space.
  */
 function bytesIn(directory: string, kind = ''): number {
   const names = readdirSync(directory, { recursive: true, encoding: 'utf8' });
-  const wanted = names.filter((name) => name.includes(kind) && name !== 'ballast');
+  const wanted = names.filter((name) => name.includes(kind) && !name.startsWith('ballast'));
   return wanted.reduce((sum, name) => {
     const found = statSync(join(directory, name), { throwIfNoEntry: false });
     return sum + (found?.isFile() === true ? found.size : 0);

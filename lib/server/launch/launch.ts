@@ -132,7 +132,10 @@ export async function launch(
     });
     const started = await aof.createOwner({
       system,
-      storage: createStorage(directory, system, config.flag('salvage')),
+      storage: createStorage(directory, system, {
+        salvages: config.flag('salvage'),
+        cacheBytes: config.number('cache-bytes'),
+      }),
       backupLocation: openBackupLocation(directory, config.text('backup-dir')),
       transport,
       clients,
@@ -258,8 +261,12 @@ function tcpOptions(config: Config, monitoring: Monitoring, prefix: string): Res
   };
 }
 
-function createStorage(directory: string, system: System, salvages = false): BufferedStorage {
-  const engine = new LevelStorage(directory, system, { salvages });
+function createStorage(
+  directory: string,
+  system: System,
+  options?: { readonly salvages: boolean; readonly cacheBytes: number },
+): BufferedStorage {
+  const engine = new LevelStorage(directory, system, options);
   return new BufferedStorage(new InlineEngine(engine, system), system);
 }
 

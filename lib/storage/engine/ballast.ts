@@ -6,11 +6,15 @@
  *   the ballast so that it can serve reads.
  * - On a full disk, most of the ballast is freed so that deletes can run. A small file remains for
  *   the first use, which is enough because the log stays short on a full disk.
+ *
+ * An engine with larger logs and tables needs proportionally more. That part is a second file, which
+ * is created only once the node has written enough to need it.
  */
 import type { DataFiles, Storage } from './storage.ts';
 
 const wholeName = 'ballast';
 const remainderName = 'ballast-small';
+const extraName = 'ballast-extra';
 
 export class Ballast {
   readonly bytes: number;
@@ -18,6 +22,7 @@ export class Ballast {
   readonly #storage: Storage;
   readonly #files: DataFiles;
   #isShrunk = false;
+  #hasExtra = false;
 
   constructor(storage: Storage, bytes: number) {
     this.bytes = bytes;
@@ -33,7 +38,24 @@ export class Ballast {
   /** Creates the file at startup, unless the previous process had shrunk it. */
   async create(): Promise<void> {
     this.#isShrunk = (await this.#files.names()).includes(remainderName);
+    if (this.extraBytes === 0) await this.#releaseExtra();
     if (!this.#isShrunk) await this.restore();
+  }
+
+  get extraBytes(): number {
+    return this.bytes * ((this.#storage.sizeScale ?? 1) - 1);
+  }
+
+  /** Creates the second file, unless it exists or is not needed. */
+  async extend(): Promise<void> {
+    if (this.#hasExtra || this.extraBytes === 0) return;
+    await this.#files.reserve(extraName, this.extraBytes);
+    this.#hasExtra = true;
+  }
+
+  async #releaseExtra(): Promise<void> {
+    this.#hasExtra = false;
+    if ((await this.#files.names()).includes(extraName)) await this.#files.release(extraName);
   }
 
   /** Restores the ballast to its full size. Fails with `full` if there is not enough disk space. */
@@ -46,6 +68,7 @@ export class Ballast {
   async remove(): Promise<void> {
     await this.#files.release(wholeName);
     await this.#files.release(remainderName);
+    await this.#releaseExtra();
   }
 
   /**
@@ -59,11 +82,13 @@ export class Ballast {
     const availableBytes =
       (await this.#files.freeBytes()) +
       remainsBytes +
-      (names.includes(wholeName) ? this.bytes : 0) -
+      (names.includes(wholeName) ? this.bytes : 0) +
+      (names.includes(extraName) ? this.extraBytes : 0) -
       (names.includes(remainderName) ? 0 : this.#remainderBytes);
     if (availableBytes < (await storage.consolidationBytes()) + this.#remainderBytes) return false;
     if ((await storage.sizeBytes()) - remainsBytes < this.bytes / 2) return false;
     this.#isShrunk = true;
+    await this.#releaseExtra();
     await this.#files.release(wholeName);
     await this.#files.reserve(remainderName, this.#remainderBytes);
     return true;

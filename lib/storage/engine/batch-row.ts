@@ -24,8 +24,8 @@ import { buildChecksummedRow, type Crc32, isRowIntact, rowBodyEnd, rowBodyStart 
 import type { RowChange } from './storage.ts';
 
 /**
- * Number of batch rows to retain. This covers LevelDB's logs (at most two of 8 MB), given batches
- * of at least 128 bytes.
+ * Number of batch rows to retain. This covers LevelDB's two logs at 8 MB each, given batches of at
+ * least 128 bytes. Larger logs are flushed before they have too many batches.
  */
 export const maxBatchRows = 131072;
 

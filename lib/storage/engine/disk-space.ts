@@ -19,7 +19,7 @@ import { Worker } from '../../base/runtime/worker.ts';
 const mb = 1024 * 1024;
 const measureEveryMs = 1000;
 const minConsolidationBytes = 4 * mb;
-/** The largest backlog of the commit log and LevelDB's first two levels. */
+/** The largest backlog of the commit log and LevelDB's first two levels, with the smallest tables. */
 const maxBacklogBytes = 256 * mb;
 /** A value may be in a log, a table and the output of a compaction at the same time. */
 const copiesOfValue = 3;
@@ -41,6 +41,8 @@ export interface DiskSpaceOptions {
   borrowedBytes(): number;
   /** Running totals of the bytes queued for writing, and of those no longer queued. */
   readonly writes: { readonly acceptedBytes: number; readonly finishedBytes: number };
+  /** See `Storage.sizeScale`. */
+  sizeScale?(): number;
   consolidate(): Promise<void>;
   /** Called after each measurement. */
   onMeasured(): Promise<void>;
@@ -119,7 +121,7 @@ export class DiskSpace {
     const writtenBytes = finishedBytes - this.#consolidatedAt;
     if (writtenBytes < minConsolidationBytes) return this.#consolidating;
     // Merging the backlog takes up to twice its size.
-    const neededBytes = Math.min(maxBacklogBytes, 2 * writtenBytes);
+    const neededBytes = Math.min(this.#maxBacklogBytes(), 2 * writtenBytes);
     if (this.freeBytes >= this.reserveBytes + neededBytes) return undefined;
     this.#consolidatedAt = finishedBytes;
     this.#consolidating = this.#consolidate().finally(() => {
@@ -138,6 +140,10 @@ export class DiskSpace {
     return this.#measuring;
   }
 
+  #maxBacklogBytes(): number {
+    return maxBacklogBytes * (this.#options.sizeScale?.() ?? 1);
+  }
+
   async #consolidate(): Promise<void> {
     try {
       await this.#options.consolidate();
@@ -154,7 +160,7 @@ export class DiskSpace {
     const margin = this.#wasFull || this.#sizeBytes === undefined ? 17 / 16 : 1;
     const freeBytes = await this.#readFreeBytes();
     // Far from the limit, the size is not worth listing the directory every second.
-    const isNear = freeBytes < 2 * (reserveFor(Number.POSITIVE_INFINITY) + maxBacklogBytes);
+    const isNear = freeBytes < 2 * (reserveFor(Number.POSITIVE_INFINITY) + this.#maxBacklogBytes());
     const hasChanged = freeBytes !== this.#measuredBytes;
     if (this.#sizeBytes === undefined || (isNear && hasChanged)) {
       this.#sizeBytes = await options.sizeBytes();

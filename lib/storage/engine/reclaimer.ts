@@ -13,7 +13,7 @@ import type { Storage } from './storage.ts';
 /** Upper bounds of LevelDB's overhead: for a row with its index row, and for its own files. */
 const rowOverheadBytes = 48;
 const fixedOverheadBytes = 2 * 1024 * 1024;
-/** The most that one LevelDB compaction usually writes before it frees anything. */
+/** The most that one compaction of the smallest tables usually writes before it frees anything. */
 const maxCompactionBytes = 27 * 1024 * 1024;
 const cursorBytes = 256 * 1024;
 
@@ -47,6 +47,7 @@ export class SpaceReclaimer {
       temporaryBytes: async () => (options.isWritable() ? storage.orphanedBytes() : 0),
       borrowedBytes: () => ballast.freedBytes,
       writes: commit,
+      sizeScale: () => storage.sizeScale ?? 1,
       consolidate: () => storage.consolidate(),
       onMeasured: () => this.#onMeasured(),
     });
@@ -87,15 +88,18 @@ export class SpaceReclaimer {
   }
 
   async #onMeasured(): Promise<void> {
-    const { ballast, isWritable } = this.#options;
+    const { ballast, commit, isWritable } = this.#options;
     if (!isWritable()) return;
-    const { isFull, freeBytes } = this.space;
+    const { isFull, freeBytes, reserveBytes } = this.space;
     if (this.#isEstimateDue) await this.#estimateGarbage();
     this.compactor.poll();
     if (ballast.freedBytes === 0) {
       // During a pass, a reader may keep the input of one compaction until the next has finished.
-      const neededBytes = maxCompactionBytes * (this.compactor.isRunning ? 2 : 1);
+      const compactions = this.compactor.isRunning ? 2 : 1;
+      const neededBytes = maxCompactionBytes * (this.#storage.sizeScale ?? 1) * compactions;
+      const hasRoom = freeBytes > 2 * reserveBytes + ballast.extraBytes;
       if (isFull && freeBytes < neededBytes) await ballast.shrink();
+      else if (hasRoom && commit.acceptedBytes > ballast.bytes / 2) await ballast.extend();
     } else if (!isFull && !this.compactor.isRunning) await ballast.restore();
   }
 

@@ -110,6 +110,11 @@ export interface Storage {
    * read that finds it fails with `io`, unless it scans a snapshot.
    */
   onDamage?(listener: (problem: string) => void): void;
+  /**
+   * The size of the engine's logs and tables as a multiple of their minimum, which is the default. It
+   * is known once storage has been opened.
+   */
+  readonly sizeScale?: number | undefined;
   readonly files: DataFiles;
 }
 

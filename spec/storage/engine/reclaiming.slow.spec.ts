@@ -1,5 +1,5 @@
 /** LevelDB in a real directory whose free space is computed from a quota, so no mount is needed. */
-import { rmSync } from 'node:fs';
+import { rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { createRealSystem } from '../../../lib/base/runtime/system.ts';
@@ -25,6 +25,7 @@ const names = Array.from({ length: 64 }, (_, index) => `key${index}`);
 describe('reclaiming disk space', () => {
   let directory: string;
   let quotaBytes: number;
+  let cacheBytes: number;
   let store: Store;
   let writer: TestStoreWriter;
 
@@ -35,7 +36,7 @@ describe('reclaiming disk space', () => {
     Promise.all(names.map((name) => writer.write(name, text)));
 
   async function open(rows?: TestStoreWriter['rows'], ballastBytes = 1024): Promise<void> {
-    const engine = new LevelStorage(directory, system);
+    const engine = new LevelStorage(directory, system, { cacheBytes });
     engine.files.freeBytes = async () => Math.max(0, quotaBytes - (await usedBytes()));
     store = new Store(new BufferedStorage(engine, system), system, {
       ...storeOptions,
@@ -54,6 +55,7 @@ describe('reclaiming disk space', () => {
   beforeEach(async () => {
     directory = createTempDirectory();
     quotaBytes = 2 ** 40;
+    cacheBytes = 0;
     await open();
     await writeAll(value);
   });
@@ -83,6 +85,18 @@ describe('reclaiming disk space', () => {
     const written = writer.write('more', value);
     expect(store.space.freeBytes).to.be.below(before - value.length);
     await written;
+  });
+
+  it('extends the ballast for larger tables once it writes, and releases that part too', async () => {
+    const extraBytes = () =>
+      statSync(join(directory, 'ballast-extra'), { throwIfNoEntry: false })?.size;
+    cacheBytes = 192 * mb;
+    await restart(30 * mb);
+    expect(extraBytes()).to.equal(undefined);
+    await writeAll(value);
+    await until('the ballast has grown', async () => extraBytes() === 60 * mb);
+    quotaBytes = await usedBytes();
+    await until('the ballast is lent', async () => extraBytes() === undefined);
   });
 
   it('releases the ballast file so that deletes work on a full disk, then restores it', async () => {

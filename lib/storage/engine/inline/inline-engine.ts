@@ -283,6 +283,10 @@ export class InlineEngine implements StorageEngine {
     return this.#engine.consolidate();
   }
 
+  get sizeScale(): number | undefined {
+    return this.#engine.sizeScale;
+  }
+
   consolidationBytes(): Promise<number> {
     return this.#engine.consolidationBytes();
   }

@@ -12,7 +12,7 @@ const maxUnthrottledTables = 3;
  * tables.
  */
 const pauseMs = 1;
-/** Bytes written between checks of the table count. A new table appears every 8 MB. */
+/** Bytes written between checks of the table count. A new table appears every 8 MB or more. */
 const stepBytes = 256 * 1024;
 
 export class CompactionThrottle {

@@ -4,9 +4,8 @@
  *
  * - Compression is off because a flipped bit in a compressed block aborts the process.
  * - LevelDB memory-maps whole tables and bypasses its block cache for uncompressed ones, so
- *   resident memory grows to `maxOpenFiles * maxFileSize`. That product is set to the memory
- *   budget. With random reads and scans of 1 M records (190 MB), 64 MB stay resident instead of
- *   175 MB with the defaults, and a read takes about 40 us instead of 10.
+ *   resident memory grows to `maxOpenFiles * maxFileSize`. That product is about `cache-bytes`
+ *   (level-sizes.ts), at the price of reopening tables for random reads of more data.
  * - LevelDB closes a full log without syncing it, so a synced batch in the next log could be
  *   durable while earlier batches are not. `batch` therefore syncs the older logs itself.
  * - LevelDB does not verify its block checksums, so `table-guard.ts` does that for every read.
@@ -19,7 +18,8 @@ import { StoreError } from '../../../base/errors.ts';
 import { type MaybePromise, noop } from '../../../base/maybe-promise.ts';
 import { type System, sleepFor } from '../../../base/runtime/interfaces.ts';
 import { yieldToEventLoop } from '../../../base/runtime/time-slicing.ts';
-import { familyRange } from '../keys.ts';
+import { maxBatchRows } from '../batch-row.ts';
+import { familyRange, keyFamilies } from '../keys.ts';
 import { shutdownMarkerFileName, unverifiedMarkerFileName } from '../shutdown-marker.ts';
 import type {
   Cursor,
@@ -45,6 +45,7 @@ import {
   toStoreError,
 } from './disk-files.ts';
 import { checkLevelFiles, manifestName, readManifest } from './engine-check.ts';
+import { chooseSizeScale, levelSizes } from './level-sizes.ts';
 import { type Level, LevelCursor, LevelView, OpenLevel, toLevelValue } from './level-view.ts';
 import { LiveTables } from './live-tables.ts';
 import { compactionPendingFileName, salvage } from './salvage.ts';
@@ -56,20 +57,14 @@ const levelOptions = {
   keyEncoding: 'buffer',
   valueEncoding: 'buffer',
   compression: false,
-  /**
-   * LevelDB's minimum for both settings. It maps 64 tables of 1 MB and reserves 10 files for other
-   * uses.
-   */
+  /** LevelDB's minimum. It maps 64 tables and reserves 10 files for other uses. */
   maxOpenFiles: 74,
-  maxFileSize: 1024 * 1024,
   /** The block cache is used only for tables that could not be memory-mapped. */
   cacheSize: 1024 * 1024,
-  /**
-   * Twice LevelDB's default. A larger memtable coalesces more writes to the same keys, which saves
-   * 10% of the CPU time per write.
-   */
-  writeBufferSize: 8 * 1024 * 1024,
 } as const;
+
+/** Batch rows must cover both logs. The remainder allows for writes while a flush starts. */
+const maxBatchRowsPerLog = (maxBatchRows * 3) / 8;
 
 /** Maximum number of bytes read from LevelDB's LOG file. Opening the database logs far less. */
 const maxEngineLogBytes = 1024 * 1024;
@@ -90,6 +85,7 @@ export class LevelStorage implements StorageEngine {
   readonly #salvages: boolean;
   readonly #inventory: ShutdownInventory;
   readonly #throttle = new CompactionThrottle(() => this.#levelZeroTables());
+  readonly #cacheBytes: number;
   readonly #tableFiles: RandomAccessFiles;
   readonly #guard: TableGuard;
   #open: OpenLevel | undefined;
@@ -97,16 +93,19 @@ export class LevelStorage implements StorageEngine {
   /** Descriptions of the corruption that required a salvage, to be reported by `open`. */
   readonly #damage: string[] = [];
   #unsynced = false;
+  #batchRowsSinceFlush = 0;
+  sizeScale: number | undefined;
 
   /**
    * With `salvages`, corrupt files are rebuilt from their readable contents instead of failing the
-   * open.
+   * open. `cacheBytes` determines the sizes of the memtable and the tables.
    */
   constructor(
     directory: string,
     system: Pick<System, 'clock' | 'timers' | 'log' | 'hashes'>,
-    { salvages = false } = {},
+    { salvages = false, cacheBytes = 0 } = {},
   ) {
+    this.#cacheBytes = cacheBytes;
     this.#salvages = salvages;
     this.#directory = directory;
     this.#levelDirectory = join(directory, 'level');
@@ -127,7 +126,9 @@ export class LevelStorage implements StorageEngine {
     await this.#checkOnce();
     if (purpose === 'reads') await this.#removeOrphanedTables();
     const created = !(await exists(join(this.#levelDirectory, 'CURRENT')));
-    const level: Level = new ClassicLevel(this.#levelDirectory, levelOptions);
+    this.sizeScale ??= await this.#chooseSizeScale();
+    const options = { ...levelOptions, ...levelSizes(this.sizeScale) };
+    const level: Level = new ClassicLevel(this.#levelDirectory, options);
     try {
       await level.open();
       if (created) await this.#syncNewDatabase(level);
@@ -144,6 +145,11 @@ export class LevelStorage implements StorageEngine {
       await level.close().catch(() => undefined);
       throw toStoreError(error);
     }
+  }
+
+  async #chooseSizeScale(): Promise<number> {
+    const capacityBytes = (await this.files.freeBytes()) + (await this.sizeBytes());
+    return chooseSizeScale(this.#cacheBytes, capacityBytes);
   }
 
   async close(): Promise<void> {
@@ -193,9 +199,13 @@ export class LevelStorage implements StorageEngine {
         if (row === undefined) batch.del(key);
         else batch.put(key, toLevelValue(row));
         bytes += key.length + (row === undefined ? 0 : row.length);
+        if (row !== undefined && key[0] === keyFamilies.batch) this.#batchRowsSinceFlush += 1;
       }
       await batch.write({ sync });
       this.#throttle.recordWrite(bytes);
+      // A failed flush fails the next write.
+      if (this.sizeScale !== 1 && this.#batchRowsSinceFlush >= maxBatchRowsPerLog)
+        this.flush().catch(noop);
       if (!sync) this.#unsynced = true;
       else if (this.#unsynced) {
         await syncFiles(this.#levelDirectory, /^\d+\.log$/);
@@ -271,6 +281,7 @@ export class LevelStorage implements StorageEngine {
 
   /** Flushes the memtable. LevelDB does that before any compaction, even of an empty range. */
   async flush(): Promise<void> {
+    this.#batchRowsSinceFlush = 0;
     await this.compact({ from: emptyKey, to: emptyKey });
   }
 

@@ -274,6 +274,10 @@ export class BufferedStorage implements Storage {
   }
 
   /** Buffered rows are written twice more: to the engine's log, and to its tables. */
+  get sizeScale(): number | undefined {
+    return this.#engine.sizeScale;
+  }
+
   async consolidationBytes(): Promise<number> {
     return 2 * this.#requireOpen().buffer.usedBytes + (await this.#engine.consolidationBytes());
   }

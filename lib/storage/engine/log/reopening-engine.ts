@@ -114,6 +114,10 @@ export class ReopeningEngine implements Storage {
     return this.#call(() => this.#engine.consolidate());
   }
 
+  get sizeScale(): number | undefined {
+    return this.#engine.sizeScale;
+  }
+
   consolidationBytes(): Promise<number> {
     return this.#engine.consolidationBytes();
   }
