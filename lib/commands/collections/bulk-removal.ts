@@ -108,6 +108,15 @@ function removeInBulk(target: RemovalTarget, removed: Selection): boolean {
   return false;
 }
 
+/** Replaces the collection's snapshot by one of its current elements. It makes a single attempt. */
+export function rewriteSnapshot(target: RemovalTarget): void {
+  const { call, elements } = target;
+  const nothing = new NameSelection([]);
+  const isSmall = elements.textBytes <= call.deps.bulkLimits.chunkBytes;
+  if (isSmall && !shouldUseSnapshot(call, elements.size)) elements.keepAllBut(nothing);
+  else tryCopy(target, nothing);
+}
+
 function tryCopy(
   { call, elements, key }: RemovalTarget,
   removed: Selection,

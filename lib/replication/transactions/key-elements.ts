@@ -138,6 +138,8 @@ type WriteBasis = CounterType | Sibling | undefined;
 const unconfirmedExpiryMessage =
   'CLUSTERDOWN the key has expired, unless the unreachable owners have extended it; nothing was written';
 const noElements = new Elements();
+/** The two lengths that precede a short element in a chunk. */
+const entryOverheadBytes = 2;
 const noSnapshot: Dot = { actor: 0, timestamp: 1 };
 
 export class KeyElements {
@@ -449,6 +451,7 @@ export class KeyElements {
         : { vv: withDot(staged.vv, dot), siblings: tombstone ? [tombstone(dot)] : [] };
     const before = elements.take(name) as Element;
     const { deadUpTo } = collection.watermark;
+    if (collection.snapshots.length > 0) this.#meta.countSnapshotRemoval();
     this.#change(staged, record, dot, () => elements.restore(name, before.value, before.serial));
     if (elements.size === 0) this.#endEmptied(keepsTombstones);
     else if (!isContended && collection.watermark.deadUpTo > deadUpTo)
@@ -576,8 +579,25 @@ export class KeyElements {
    * longer show that they were superseded.
    */
   #hasChunksOf(snapshotId: Dot): boolean {
-    const first = parseRecordKey(chunkKey(this.#meta.recordKey.storageKey, snapshotId, 0));
-    return this.#changes.needElement(first).record.siblings.length > 0;
+    return this.#hasChunk(snapshotId, 0);
+  }
+
+  #hasChunk(snapshotId: Dot, index: number): boolean {
+    const chunk = parseRecordKey(chunkKey(this.#meta.recordKey.storageKey, snapshotId, index));
+    return this.#changes.needElement(chunk).record.siblings.length > 0;
+  }
+
+  /**
+   * True if at least half of the snapshot is dead. That is certain if it has twice the chunks that the
+   * elements need, and likely once a queue that is being refilled has turned over.
+   */
+  isSnapshotMostlyDead(chunkBytes: number, minRemovals: number): boolean {
+    const { removalsSinceSnapshot, snapshots } = this.#collection();
+    const { size, textBytes } = this;
+    if (snapshots.length === 0 || size === 0) return false;
+    if (removalsSinceSnapshot >= Math.max(size, minRemovals)) return true;
+    const needed = Math.min(size, Math.ceil((textBytes + entryOverheadBytes * size) / chunkBytes));
+    return snapshots.some((snapshot) => this.#hasChunk(snapshot, 2 * needed));
   }
 
   /** Returns a builder for the elements of a snapshot; see `installSnapshot`. */

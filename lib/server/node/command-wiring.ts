@@ -23,6 +23,7 @@ import type {
 import { ValueTransfers } from '../../commands/core/value-transfers.ts';
 import { Dispatcher } from '../../commands/dispatch/dispatcher.ts';
 import { commandTable } from '../../commands/dispatch/table.ts';
+import { compactSnapshot } from '../../commands/generic/snapshot-compaction.ts';
 import { removeExpiredFields } from '../../commands/hash/expired-fields.ts';
 import { withAofSupport } from '../../commands/load/loading.ts';
 import { keyEvents } from '../../commands/notifications/notifier.ts';
@@ -139,7 +140,25 @@ export function createDispatcher(
     if (coordination.operations.coordinatesWithQuorum(meta)) sweeper.onInconsistent(meta);
   };
   sweeper.fields.removeExpired = fieldRemover(components, dispatch.backgroundContext('expiry'));
+  sweeper.compactSnapshot = snapshotCompactor(components, dispatch.backgroundContext('compaction'));
   return dispatch;
+}
+
+function snapshotCompactor(
+  { coordination }: Components,
+  call: CommandContext,
+): (meta: RecordKey) => Promise<boolean> {
+  return async (meta) => {
+    // The next coordinator checks the collection when it first removes an element.
+    if (!coordination.operations.coordinatesWithQuorum(meta)) return true;
+    const { n, r, w } = call.coordinator.quorum(meta.db);
+    try {
+      return await compactSnapshot(call, parseDataKey(meta.storageKey), Math.max(r, n - w + 1));
+    } catch (error) {
+      if (error instanceof RedisError || error instanceof StoreError) return true;
+      throw error;
+    }
+  };
 }
 
 function fieldRemover(

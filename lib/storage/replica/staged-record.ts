@@ -55,6 +55,7 @@ export type OpenStagedRecord = (
 /** Looks up a key's cached collection (collection-manager.ts). */
 interface FindCollection {
   readonly indexes?: IndexManager;
+  onDraining?(meta: RecordKey): void;
   find(recordKey: RecordKey, row: Buffer | undefined): Collection | undefined;
 }
 
@@ -106,6 +107,15 @@ export class StagedRecord implements CurrentRecord {
 
   get nowMs(): number {
     return this.stored.nowMs;
+  }
+
+  /** Counts a removal from a collection with a snapshot. A rollback does not undo this. */
+  countSnapshotRemoval(): void {
+    const { collection } = this;
+    collection.removalsSinceSnapshot += 1;
+    if (collection.removalsSinceSnapshot <= collection.nextSnapshotCheck) return;
+    collection.nextSnapshotCheck = collection.removalsSinceSnapshot + collection.size / 8;
+    this.#collections?.onDraining?.(this.recordKey);
   }
 
   /** The key's collection. Asserts that it was loaded along with the row. */

@@ -71,6 +71,9 @@ export class Sweeper {
   onInconsistent: (meta: RecordKey) => void = noop;
   /** Called on each scan for a collection whose type or expiry is unresolved after sloppy writes. */
   onProvisional: (meta: RecordKey) => void = noop;
+  /** Frees the dead part of a collection's snapshot. Resolves with false if it must be tried again. */
+  compactSnapshot: (meta: RecordKey) => Promise<boolean> = async () => true;
+  #isCompacting = false;
   /** Number of keys expired since startup or CONFIG RESETSTAT. */
   expiredKeys = 0;
   /** Number of dead records purged in single-node mode since startup. */
@@ -153,6 +156,7 @@ export class Sweeper {
   }
 
   async #clean(): Promise<void> {
+    if (!this.#isCompacting) void this.#compactSnapshots();
     await this.#removeDeadElements();
     await this.#purgeDead();
     await this.#revive();
@@ -160,6 +164,20 @@ export class Sweeper {
     // Do not scan during a compaction, because the snapshot would pin the replaced tables on disk.
     if (needsRebuild && this.#store.state === 'ok' && !this.#store.isCompacting)
       this.#store.recount();
+  }
+
+  /** A copy can take many seconds, so neither the cleanup nor a shutdown waits for this. */
+  async #compactSnapshots(): Promise<void> {
+    const { elements } = this.#replica;
+    const postponed: RecordKey[] = [];
+    this.#isCompacting = true;
+    while (!this.#cleanup.isStopped) {
+      const meta = elements.takeDraining();
+      if (meta === undefined) break;
+      if (!(await this.compactSnapshot(meta))) postponed.push(meta);
+    }
+    for (const meta of postponed) elements.collections.onDraining(meta);
+    this.#isCompacting = false;
   }
 
   /** Deletes flushed records. If interrupted by a restart, it starts over. */

@@ -49,6 +49,8 @@ const rowCostBytes = 1024;
 
 export class CollectionManager {
   readonly indexes: IndexManager;
+  /** Called when so many elements have been removed that the key's snapshot may be mostly dead. */
+  onDraining: (meta: RecordKey) => void = noop;
   readonly #store: Store;
   readonly #options: CollectionManagerOptions;
   readonly #cache: CollectionCache;

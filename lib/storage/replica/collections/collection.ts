@@ -82,6 +82,10 @@ export class Collection implements IndexOwner {
    * Tracks which of this node's element writes are all obsolete, so that their rows can be purged.
    */
   watermark: PurgeWatermark = noWatermark;
+  /** The number of elements removed since it was loaded or got its snapshot, if it has one. */
+  removalsSinceSnapshot = 0;
+  /** The value of that count after which the snapshot is next checked for dead elements. */
+  nextSnapshotCheck = 0;
   /** True while it has changes whose rows have not been submitted. */
   hasUnwrittenChanges = false;
   /** The packs in the key's metadata that its version vector does not cover. */
@@ -282,6 +286,8 @@ export class Collection implements IndexOwner {
   installSnapshot(kind: number, elements: Elements, snapshot: Dot): void {
     this.#kinds = { kind, elements, next: undefined };
     this.#snapshots = [snapshot];
+    this.removalsSinceSnapshot = 0;
+    this.nextSnapshotCheck = elements.size / 2;
     this.markSeen(this.#snapshots);
   }
 

@@ -84,6 +84,8 @@ export class ElementTracker {
   readonly #conflicted = new Map<string, RecordKey>();
   /** Keys with snapshot chunks that may not be referenced yet. */
   readonly #stagedChunks = new Map<string, RecordKey>();
+  /** Collections whose snapshot may be mostly dead. */
+  readonly #draining = new Map<string, RecordKey>();
   /** The coordinator whose write is currently being stored. */
   #source: string | undefined;
   /** True while storing a write that was executed on another node. */
@@ -95,6 +97,7 @@ export class ElementTracker {
     this.#options = options;
     this.changeLog = new ElementChangeLog(random);
     this.collections = new CollectionManager(store, options);
+    this.collections.onDraining = (meta) => enqueue(this.#draining, meta);
   }
 
   /**
@@ -148,6 +151,13 @@ export class ElementTracker {
     this.#empty.clear();
     this.#conflicted.clear();
     return empty;
+  }
+
+  /** Removes the first key from the queue of collections whose snapshot may be mostly dead. */
+  takeDraining(): RecordKey | undefined {
+    const [meta] = this.#draining.values();
+    if (meta !== undefined) this.#draining.delete(meta.id);
+    return meta;
   }
 
   /** Queues a key whose metadata may be inconsistent with its elements. */
