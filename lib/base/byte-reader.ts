@@ -59,7 +59,7 @@ export class ByteReader {
   }
 
   byte(): number {
-    if (this.at >= this.#end) throw this.error('is truncated');
+    if (this.at >= this.#end) this.ensureAvailable(1);
     return this.#source[this.at++] as number;
   }
 
