@@ -1,7 +1,8 @@
 /**
- * Measures DYN.LOAD of a dump of mixed keys into three local nodes.
+ * Measures DYN.LOAD of a dump of mixed keys into three local nodes, and how fast a live import then
+ * applies a backlog of commands.
  *
- *   npm run bench:import -- [--keys n] [BUILD ...]
+ *   npm run bench:import -- [--keys n] [--commands n] [BUILD ...]
  *
  * A build is `current` (the default) or the commit of a release, such as 52c81810.
  */
@@ -9,7 +10,7 @@
 import { copyFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
-import { fillSource } from '../spec/support/import-source.ts';
+import { fillSource, waitForImport } from '../spec/support/import-source.ts';
 import { buildRelease } from '../spec/support/released-build.ts';
 import { type RingNode, RingProcess } from '../spec/support/ring-process.ts';
 import { parseOptions } from '../spec/support/script-options.ts';
@@ -17,7 +18,7 @@ import { createTempDirectory, RealRedis } from '../spec/support/server-process.t
 
 const { values, positionals } = parseOptions(
   import.meta.url,
-  { keys: { type: 'string', default: '200000' } },
+  { keys: { type: 'string', default: '200000' }, commands: { type: 'string', default: '100000' } },
   true,
 );
 
@@ -33,6 +34,41 @@ function peakMegabytes({ pid }: RingNode): number {
   );
 }
 
+const backlogTimeoutMs = 600_000;
+
+/** Writes to strings, hashes, sorted sets and queues, as a cache or a job system does. */
+function commandAt(at: number): readonly [string, ...(string | number)[]] {
+  const key = (at * 7919) % 20_011;
+  const kind = at % 10;
+  if (kind < 4) return ['SET', `s${key}`, 'v'.repeat(50)];
+  if (kind < 6) return ['HSET', `h${key}`, `f${at % 7}`, at];
+  if (kind === 6) return ['INCR', `n${key}`];
+  if (kind === 7) return ['RPUSH', `l${key % 100}`, at];
+  if (kind === 8) return ['ZADD', `z${key % 1000}`, at, `m${at % 47}`];
+  return ['EXPIRE', `s${key}`, 9999];
+}
+
+/** Returns the commands per second of the second backlog. The first one warms the nodes up. */
+async function measureLiveImport(node: Redis): Promise<number> {
+  const count = Number(values.commands);
+  const primary = await RealRedis.start('--client-output-buffer-limit', 'replica 0 0 0');
+  const writer = new Redis(primary.port, '127.0.0.1');
+  await node.replicaof('127.0.0.1', primary.port);
+  await waitForImport(writer, node, backlogTimeoutMs);
+  let startMs = 0;
+  for (const first of [0, count]) {
+    startMs = performance.now();
+    const pipeline = writer.pipeline();
+    for (let at = first; at < first + count; at += 1) pipeline.call(...commandAt(at));
+    await pipeline.exec();
+    await waitForImport(writer, node, backlogTimeoutMs);
+  }
+  const rate = (1000 * count) / (performance.now() - startMs);
+  writer.disconnect();
+  await primary.remove();
+  return rate;
+}
+
 const dir = createTempDirectory();
 const server = await RealRedis.start('--dir', dir);
 const source = new Redis(server.port, '127.0.0.1');
@@ -42,7 +78,7 @@ source.disconnect();
 await server.remove();
 
 console.log(
-  '| Build | Keys | Seconds | CPU seconds | Peak RSS of each node (MB) |\n| --- | --- | --- | --- | --- |',
+  '| Build | Keys | Seconds | CPU seconds | Peak RSS of each node (MB) | Live commands/s |\n| --- | --- | --- | --- | --- | --- |',
 );
 for (const build of positionals.length > 0 ? positionals : ['current']) {
   const program = build === 'current' ? undefined : buildRelease(build);
@@ -61,7 +97,13 @@ for (const build of positionals.length > 0 ? positionals : ['current']) {
     ...seconds.map((value) => value.toFixed(1)),
     ring.nodes.map(peakMegabytes).join(', '),
   ];
-  console.log(`| ${cells.join(' | ')} |`);
   await ring.killAll('SIGTERM');
   await ring.remove();
+  const importer = await RingProcess.start({ nodes: 3, program: () => program });
+  // Earlier releases have no live import.
+  const hasImport = (await importer.node(0).client.info('replication')).includes('import_status');
+  const rate = hasImport ? (await measureLiveImport(importer.node(0).client)).toFixed(0) : '';
+  console.log(`| ${[...cells, rate].join(' | ')} |`);
+  await importer.killAll('SIGTERM');
+  await importer.remove();
 }

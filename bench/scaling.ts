@@ -1,10 +1,10 @@
 /**
  * Measures how the cost of bulk operations grows with their size:
  *
- *   npm run bench:scaling [-- --nodes 3] [--only pattern]
+ *   npm run bench:scaling [-- --nodes 3] [--only pattern] [--runs 3]
  *
- * Each operation runs once to warm up, and then at two sizes, one ten times the other. The CPU time is
- * that of all nodes until the reply. The wait is the longest that a GET of another key took on any node.
+ * Each operation runs once to warm up, and then several times at two sizes, one ten times the other. The
+ * CPU time is the median for all nodes until the reply. The wait is the longest that a GET of another key took on any node.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RawClient, type RawReply } from '../spec/support/raw-client.ts';
@@ -17,6 +17,7 @@ import { printRow } from './table.ts';
 const { values } = parseOptions(import.meta.url, {
   nodes: { type: 'string', default: '3' },
   only: { type: 'string', default: '' },
+  runs: { type: 'string', default: '3' },
 });
 const pipelineDepth = 200;
 const probeIntervalMs = 10;
@@ -34,8 +35,8 @@ try {
     const { name, size } = operation;
     if (!new RegExp(values.only, 'i').test(name)) continue;
     await measure(operation, size);
-    const small = await measure(operation, size);
-    const large = await measure(operation, 10 * size);
+    const small = await measureRepeatedly(operation, size);
+    const large = await measureRepeatedly(operation, 10 * size);
     const ratio = (large.cpuMs / small.cpuMs).toFixed(1);
     const [smallMs, largeMs] = [small.cpuMs.toFixed(0), large.cpuMs.toFixed(0)];
     printRow([name, String(size), smallMs, largeMs, ratio, large.waitMs.toFixed(0)]);
@@ -45,10 +46,22 @@ try {
   await ring.remove();
 }
 
-async function measure(
-  { prepare, run }: ScalingCase,
-  size: number,
-): Promise<{ cpuMs: number; waitMs: number }> {
+interface Cost {
+  readonly cpuMs: number;
+  readonly waitMs: number;
+}
+
+async function measureRepeatedly(operation: ScalingCase, size: number): Promise<Cost> {
+  const costs: Cost[] = [];
+  while (costs.length < Number(values.runs)) costs.push(await measure(operation, size));
+  const times = costs.map(({ cpuMs }) => cpuMs).sort((a, b) => a - b);
+  return {
+    cpuMs: times[Math.floor(times.length / 2)] ?? 0,
+    waitMs: Math.max(...costs.map(({ waitMs }) => waitMs)),
+  };
+}
+
+async function measure({ prepare, run }: ScalingCase, size: number): Promise<Cost> {
   keysUsed += 1;
   const key = `key${keysUsed}:`;
   const preparation = prepare(key, size);

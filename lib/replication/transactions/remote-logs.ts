@@ -138,6 +138,8 @@ function control(kind: string, argument: number): LoggedOperation {
 export class RemoteLogs {
   /** Identifies the transaction to the coordinators. Assigned when a log is first sent. */
   id = 0;
+  /** True once logs have been sent under the current lease. */
+  areSent = false;
   /** The logs that the latest run has used. */
   used: KeyLog[] = [];
   /** True if the run has continued with a guess. */
@@ -155,9 +157,9 @@ export class RemoteLogs {
   #bestProgress = 0;
   #fruitlessRuns = 0;
 
-  /** True if the run has made a guess before any log was sent, so that it must be repeated. */
+  /** True if the run has made a guess before any log was sent under its lease. */
   get awaitsFirstResults(): boolean {
-    return this.hasGuessed && this.id === 0;
+    return this.hasGuessed && !this.areSent;
   }
 
   get isEmpty(): boolean {
@@ -174,6 +176,7 @@ export class RemoteLogs {
 
   beginRun(lease: object | undefined): void {
     if (lease === undefined || lease !== this.#lease) {
+      this.areSent = false;
       this.#flushes = undefined;
       this.#bestProgress = 0;
       this.#fruitlessRuns = 0;

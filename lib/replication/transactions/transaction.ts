@@ -111,7 +111,7 @@ export interface Transaction {
   heartbeat(steps?: number): void;
   /** True if this run will be discarded, and continues only to discover the keys that it needs. */
   readonly isSpeculative: boolean;
-  /** True if this run has used a remote key before any other node has executed its operations. */
+  /** True if this run will be repeated, because other nodes have yet to execute its operations. */
   readonly awaitsFirstResults: boolean;
   /**
    * True if the transaction runs without a read quorum. It may then see only part of a key's data,

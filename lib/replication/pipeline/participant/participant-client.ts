@@ -36,6 +36,7 @@ export async function exchangeLogs(
 ): Promise<boolean> {
   const { lease, logs } = exchange;
   logs.id ||= deps.system.random.u48();
+  logs.areSent = true;
   const byMember = new Map<number, KeyLog[]>();
   for (const log of logs.used) {
     if (!log.isOutdated) continue;
