@@ -4,7 +4,7 @@
  *   npm run bench:scaling [-- --nodes 3] [--only pattern] [--runs 3]
  *
  * Each operation runs once to warm up, and then several times at two sizes, one ten times the other. The
- * CPU time is the median for all nodes until the reply. The wait is the longest that a GET of another key took on any node.
+ * CPU time is the median for all nodes, including deferred work and excluding their idle load. The wait is the longest that a GET of another key took on any node.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RawClient, type RawReply } from '../spec/support/raw-client.ts';
@@ -21,20 +21,26 @@ const { values } = parseOptions(import.meta.url, {
 });
 const pipelineDepth = 200;
 const probeIntervalMs = 10;
-/** Lets the work that the preparation has left behind finish. */
-const settleMs = 500;
+/** A node flushes its write buffer after a second without writes. */
+const flushDelayMs = 1200;
+const samplePeriodMs = 200;
+/** The nodes count as quiet below this share of a core each. */
+const quietShare = 0.1;
+const maxSettleMs = 10_000;
 
 const ring = await RingProcess.start({ nodes: Number(values.nodes) });
 const pids = ring.nodes.map(({ pid }) => pid);
 const client = await RawClient.connect(ring.node(0).port);
 const probes = await Promise.all(ring.nodes.map(({ port }) => RawClient.connect(port)));
 let keysUsed = 0;
+let idleShare = 0;
 try {
   printRow(['operation', 'size', 'CPU ms', 'at 10x', 'ratio', 'wait ms']);
   for (const operation of scalingCases) {
     const { name, size } = operation;
     if (!new RegExp(values.only, 'i').test(name)) continue;
     await measure(operation, size);
+    idleShare = Math.min(await measureLoad(1000), await measureLoad(1000));
     const small = await measureRepeatedly(operation, size);
     const large = await measureRepeatedly(operation, 10 * size);
     const ratio = (large.cpuMs / small.cpuMs).toFixed(1);
@@ -67,7 +73,7 @@ async function measure({ prepare, run }: ScalingCase, size: number): Promise<Cos
   const preparation = prepare(key, size);
   for (let at = 0; at < preparation.length; at += pipelineDepth)
     await sendAll(preparation.slice(at, at + pipelineDepth));
-  await delay(settleMs);
+  await settle();
   const requests = run(key, size);
   let isRunning = true;
   let waitMs = 0;
@@ -79,13 +85,29 @@ async function measure({ prepare, run }: ScalingCase, size: number): Promise<Cos
     }
   });
   const before = cpuMicros(pids);
-  const running = sendAll(requests)
-    .then(() => (cpuMicros(pids) - before) / 1000)
-    .finally(() => {
-      isRunning = false;
-    });
-  const [cpuMs] = await Promise.all([running, ...probing]);
-  return { cpuMs, waitMs };
+  const startMs = performance.now();
+  const running = sendAll(requests).finally(() => {
+    isRunning = false;
+  });
+  await Promise.all([running, ...probing]);
+  await settle();
+  const idleMs = idleShare * (performance.now() - startMs);
+  return { cpuMs: (cpuMicros(pids) - before) / 1000 - idleMs, waitMs };
+}
+
+/** Returns the number of cores that all nodes use during the next period. */
+async function measureLoad(periodMs: number): Promise<number> {
+  const before = cpuMicros(pids);
+  await delay(periodMs);
+  return (cpuMicros(pids) - before) / 1000 / periodMs;
+}
+
+/** Waits for the work that earlier requests have left behind. */
+async function settle(): Promise<void> {
+  const endMs = performance.now() + maxSettleMs;
+  await delay(flushDelayMs - samplePeriodMs);
+  while ((await measureLoad(samplePeriodMs)) > quietShare * pids.length)
+    if (performance.now() > endMs) return;
 }
 
 async function sendAll(requests: readonly Request[]): Promise<void> {

@@ -302,6 +302,15 @@ export class RecordStaging implements ReplicaStore {
   stageSuccessors(
     incoming: readonly { readonly recordKey: RecordKey; readonly bytes: Buffer }[],
   ): readonly StagedRow[] | undefined {
+    const rows = this.#stageSuccessorsInMemory(incoming);
+    if (rows !== undefined) return rows;
+    const hasRead = this.#rows.readFewMissing(incoming.map(({ recordKey }) => recordKey));
+    return hasRead ? this.#stageSuccessorsInMemory(incoming) : undefined;
+  }
+
+  #stageSuccessorsInMemory(
+    incoming: readonly { readonly recordKey: RecordKey; readonly bytes: Buffer }[],
+  ): readonly StagedRow[] | undefined {
     let rows: StagedRow[] = [];
     let totalBytes = 0;
     for (const { recordKey, bytes } of incoming) {

@@ -230,7 +230,8 @@ export class RowStore implements RowSink<PendingWrite> {
     const { find } = this;
     const known: FindRow = (recordKey) =>
       this.#isFree(recordKey) && !this.isBusy(recordKey) ? this.#inMemory(recordKey) : undefined;
-    if (recordKeys.every((recordKey) => known(recordKey) !== undefined) && isReady(known))
+    const areKnown = (): boolean => recordKeys.every((key) => known(key) !== undefined);
+    if ((areKnown() || (this.readFewMissing(recordKeys) && areKnown())) && isReady(known))
       return body(find);
     // Lock keys in sorted order so that transactions cannot deadlock.
     const unique = new Map(recordKeys.map((recordKey) => [recordKey.id, recordKey]));
@@ -241,6 +242,24 @@ export class RowStore implements RowSink<PendingWrite> {
         return copy === undefined ? find(recordKey) : (this.#inMemory(recordKey) ?? copy);
       });
     return this.#lockAll(sorted, new Map(), run);
+  }
+
+  /**
+   * Caches the rows that are not in memory, if they are few. Among many new keys, some are false
+   * positives of the Bloom filter, which would otherwise send all of them down the slow path. Returns
+   * false if it has read nothing.
+   */
+  readFewMissing(recordKeys: readonly RecordKey[]): boolean {
+    if (recordKeys.length < keysPerSyncRead || !this.#queue.idle) return false;
+    const missing = recordKeys.filter((recordKey) => this.#inMemory(recordKey) === undefined);
+    if (missing.length === 0 || missing.length * keysPerSyncRead > recordKeys.length) return false;
+    for (const recordKey of missing) {
+      this.heartbeat();
+      const row = readRowSync(this.#store, recordKey);
+      if (row === undefined) return false;
+      this.cacheStored(recordKey, row);
+    }
+    return true;
   }
 
   /** Locks the keys one at a time and saves a copy of each row. */
@@ -487,6 +506,8 @@ export class RowStore implements RowSink<PendingWrite> {
 
 /** Maximum number of keys locked recursively before the stack is unwound. */
 const maxDepth = 100;
+/** `readFewMissing` blocks the node for at most one read per this many keys. */
+const keysPerSyncRead = 32;
 
 const noChange: Hash64 = { low: 0, high: 0 };
 
