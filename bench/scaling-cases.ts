@@ -153,16 +153,13 @@ export const scalingCases: readonly ScalingCase[] = [
   {
     name: 'DYN.LOAD of a zset',
     size: 30_000,
-    prepare: (key, size) => [['FLUSHALL'], ...sortedSet(key, size), ['SAVE']],
+    prepare: (key, size) => [...sortedSet(key, size), ['SAVE']],
     run: () => [['DYN.LOAD', 'RDB', 'REPLACE']],
   },
   {
     name: 'KEYS after expiry',
     size: 6000,
-    prepare: (key, size) => [
-      ['FLUSHALL'],
-      ...times(size, (at) => ['SET', key + at, at, 'PX', 100]),
-    ],
+    prepare: (key, size) => times(size, (at) => ['SET', key + at, at, 'PX', 100]),
     run: () => [['KEYS', '*']],
   },
 ];

@@ -70,6 +70,7 @@ async function measureRepeatedly(operation: ScalingCase, size: number): Promise<
 async function measure({ prepare, run }: ScalingCase, size: number): Promise<Cost> {
   keysUsed += 1;
   const key = `key${keysUsed}:`;
+  await sendAll([['FLUSHALL']]);
   const preparation = prepare(key, size);
   for (let at = 0; at < preparation.length; at += pipelineDepth)
     await sendAll(preparation.slice(at, at + pipelineDepth));
