@@ -318,13 +318,13 @@ export class Consensus {
         (sender === undefined && topology.isRebuilding) ||
         !proposal.slots.some((slot) => ring.isOwner(slot));
       if (isObsolete) this.acceptor.drop(held);
-      if (isObsolete || this.ownWrites.has(proposal.id) || !this.hasQuorum(proposal.slots))
-        return false;
+      if (isObsolete || this.ownWrites.has(proposal.id)) return false;
       const isOrphan =
         sender === undefined || sender === ring.self || !this.#deps.failover.isResponsive(sender);
-      return isOrphan
+      const isOverdue = isOrphan
         ? nowMs - sinceMs > sweepPeriodMs
         : cutoffMs - sinceMs > abandonedMs + transferMs(10 * proposal.payload.length);
+      return isOverdue && this.hasQuorum(proposal.slots);
     });
     if (abandoned.length === 0 || this.#isSweeping) return;
     this.#isSweeping = true;

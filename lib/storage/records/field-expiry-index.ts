@@ -35,12 +35,14 @@ export function fieldIndexEntry(atMs: number, key: Buffer): StoreChange {
   return { key: cleanupIndexKey('fields', atMs, key), row: emptyBytes, previous: undefined };
 }
 
-/** For a short row, a loop is faster than the call into native code. */
+const { indexOf } = Uint8Array.prototype;
+
+/** For a short row, searching for one byte is faster than `Buffer.includes`. */
 function mayHaveHeader(row: Buffer): boolean {
   if (row.length > maxShortRowBytes) return row.includes(fieldHeaderPrefix);
-  const [first, second] = [fieldHeaderPrefix[0], fieldHeaderPrefix[1]];
-  for (let at = row.length - fieldHeaderPrefix.length; at >= 0; at -= 1)
-    if (row[at] === first && row[at + 1] === second) return true;
+  const first = fieldHeaderPrefix[0] as number;
+  for (let at = indexOf.call(row, first); at >= 0; at = indexOf.call(row, first, at + 1))
+    if (row[at + 1] === fieldHeaderPrefix[1]) return true;
   return false;
 }
 

@@ -17,11 +17,13 @@ import { ByteReader } from '../../../base/byte-reader.ts';
 import { ByteWriter } from '../../../base/byte-writer.ts';
 import { noop } from '../../../base/maybe-promise.ts';
 import { decodeRecord } from '../../../model/causal/record-codec.ts';
-import { noActors } from '../../../storage/records/actor-allocator.ts';
 import type { RecordKey } from '../../../storage/records/record-key.ts';
 import { readRecordKey } from '../../../storage/records/record-key.ts';
 import { liveRecordStatus } from '../../../storage/records/record-state.ts';
-import { encodedRecordInRow, encodeRecordRow } from '../../../storage/records/stored-record.ts';
+import {
+  encodedRecordInRow,
+  rowFromEncodedRecord,
+} from '../../../storage/records/stored-record.ts';
 import type { StagedRow } from '../../../storage/replica/record-store.ts';
 import { decodePoppedElements, encodePoppedElements } from '../../pops/pop-messages.ts';
 import type { LogOutcome, OperationResult } from '../../transactions/remote-logs.ts';
@@ -44,6 +46,7 @@ export interface ShippedLogs {
 const version = 1;
 const resultFlags = { isError: 1, isWrite: 2, existed: 4, exists: 8 } as const;
 const initialBufferBytes = 512;
+const noCrc = (): number => 0;
 
 export function encodeShippedLogs(request: ShippedLogs): Buffer {
   const { leaseId, transactionId, nowMs, r = 0, isStrict, logs } = request;
@@ -144,9 +147,16 @@ function readResult(reader: ByteReader): OperationResult {
 /** The row only carries the record to its owners, so it needs no checksum or local metadata. */
 function readRow(reader: ByteReader): StagedRow {
   const recordKey = readRecordKey(reader);
-  const record = decodeRecord(readBytes(reader));
-  const stored = { ...liveRecordStatus(0), localActors: noActors, record };
-  const row = encodeRecordRow(recordKey.storageKey, stored, () => 0);
+  const record = readBytes(reader);
+  // This throws if the record is invalid.
+  decodeRecord(record);
+  const row = rowFromEncodedRecord(
+    recordKey.storageKey,
+    record,
+    liveRecordStatus(0),
+    undefined,
+    noCrc,
+  );
   return { recordKey, previous: undefined, row, status: undefined, isRemote: true };
 }
 
