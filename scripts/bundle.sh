@@ -17,6 +17,7 @@ bundle lib/main.ts lib/index.ts local-ring/main=lib/server/local-ring/main.ts \
 bundle lib/index.ts lib/program.ts lib/cli.ts \
   --format=cjs --outdir=dist/commonjs --out-extension:.js=.cjs \
   --define:import.meta.url=__filename --supported:dynamic-import=false
+node scripts/rename-private.mjs dist/commonjs/program.cjs
 bundle lib/server/launch/health-check.ts --format=esm --outfile=dist/health-check.js
 cp dist/index.d.ts dist/commonjs/index.d.cts
 chmod +x dist/main.js
