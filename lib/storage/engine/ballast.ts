@@ -37,8 +37,9 @@ export class Ballast {
 
   /** Creates the file at startup, unless the previous process had shrunk it. */
   async create(): Promise<void> {
-    this.#isShrunk = (await this.#files.names()).includes(remainderName);
-    if (this.extraBytes === 0) await this.#releaseExtra();
+    const names = await this.#files.names();
+    this.#isShrunk = names.includes(remainderName);
+    if (this.extraBytes === 0 && names.includes(extraName)) await this.#releaseExtra();
     if (!this.#isShrunk) await this.restore();
   }
 
@@ -55,7 +56,7 @@ export class Ballast {
 
   async #releaseExtra(): Promise<void> {
     this.#hasExtra = false;
-    if ((await this.#files.names()).includes(extraName)) await this.#files.release(extraName);
+    await this.#files.release(extraName);
   }
 
   /** Restores the ballast to its full size. Fails with `full` if there is not enough disk space. */
@@ -88,7 +89,7 @@ export class Ballast {
     if (availableBytes < (await storage.consolidationBytes()) + this.#remainderBytes) return false;
     if ((await storage.sizeBytes()) - remainsBytes < this.bytes / 2) return false;
     this.#isShrunk = true;
-    await this.#releaseExtra();
+    if (names.includes(extraName)) await this.#releaseExtra();
     await this.#files.release(wholeName);
     await this.#files.reserve(remainderName, this.#remainderBytes);
     return true;
