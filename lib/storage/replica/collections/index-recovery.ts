@@ -79,14 +79,14 @@ async function replay(
   for (const element of [...changed, ...packedElements(empty.packs)]) {
     const { size } = replayed;
     if (replayed.add(toHashableString(element)).size === size) continue;
-    if (replayed.size % elementsPerStep === 0) await pause();
+    if (replayed.size % elementsPerStep === 0) await untilReadable(store, pause());
     const key = Buffer.concat([meta.storageKey, fromMapKey(element)]);
     if (isChunkKey(key, metaKeyBytes)) {
       if (isChunkReferenced(header.snapshots, key, metaKeyBytes)) return undefined;
       continue;
     }
     const read = store.get(key);
-    const row = isPromise(read) ? await read : read;
+    const row = isPromise(read) ? await untilReadable(store, read) : read;
     const name = element.slice(1);
     if (row !== undefined || header.snapshots.length === 0)
       collection.applyRow(key, metaKeyBytes, row);
@@ -96,12 +96,22 @@ async function replay(
   if (withoutRow.size > 0 && (await mayBeInChunks(deps, meta, header.snapshots, withoutRow)))
     return undefined;
   for (const [at, key] of [...withoutRow.values()].entries()) {
-    if (at % elementsPerStep === elementsPerStep - 1) await pause();
+    if (at % elementsPerStep === elementsPerStep - 1) await untilReadable(store, pause());
     collection.applyRow(key, metaKeyBytes, undefined);
   }
   return !collection.isStale && collection.applyVersionVector(empty.cleared)
     ? collection
     : undefined;
+}
+
+/**
+ * The engine may be reopened during any wait. A page that cannot be read then would void the replay,
+ * and a long one might never finish.
+ */
+async function untilReadable<T>(store: Store, wait: PromiseLike<T>): Promise<T> {
+  const result = await wait;
+  while (!store.isAvailable) await store.available();
+  return result;
 }
 
 /** Yields the kind and name of each element, as the journal has them. */
