@@ -104,7 +104,7 @@ export const sloppyMutants = [
     edits: [
       {
         file: 'lib/storage/replica/hint-store.ts',
-        find: 'this.fallbackWrites += 1;',
+        find: 'this.unownedWrites += 1;',
         replace: '',
       },
     ],

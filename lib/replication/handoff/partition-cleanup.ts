@@ -86,7 +86,7 @@ export class PartitionCleanup {
   /** Number of unowned records found in the last round. */
   #found = 0;
   #layouts: readonly unknown[];
-  /** The number of fallback writes before the last completed round. */
+  /** The value of `unownedWrites` before the last completed round. */
   #scannedWrites = 0;
   /** The slots with pending hints. Computed lazily, because that requires a scan of all hints. */
   #hintedSlots: Promise<Buffer> | undefined;
@@ -103,7 +103,7 @@ export class PartitionCleanup {
 
   /** True until a scan has confirmed that this node holds only records that it owns. */
   get pending(): boolean {
-    return this.#pending || this.#deps.hints.fallbackWrites !== this.#scannedWrites;
+    return this.#pending || this.#deps.hints.unownedWrites !== this.#scannedWrites;
   }
 
   /** True if this node has held no records outside its own partitions since `atMs`. */
@@ -147,9 +147,9 @@ export class PartitionCleanup {
     this.#found = 0;
     this.#hintedSlots = undefined;
     const { hints, store } = this.#deps;
-    const { fallbackWrites } = hints;
+    const { unownedWrites } = hints;
     try {
-      if (fallbackWrites !== this.#scannedWrites) await store.readable();
+      if (unownedWrites !== this.#scannedWrites) await store.readable();
       await forEachConcurrently(this.#unownedRanges(), maxConcurrentRanges, async (slots) => {
         const remainingInRange = await this.#cleanRange(slots);
         remaining += remainingInRange;
@@ -161,7 +161,7 @@ export class PartitionCleanup {
     }
     if (this.#worker.isStopped || changes !== this.#changes) return;
     if (this.pending || this.#found > 0) this.#foreignAtMs = clock.monotonicMs();
-    this.#scannedWrites = fallbackWrites;
+    this.#scannedWrites = unownedWrites;
     this.#pending = remaining > 0 || !isDrained;
     this.#nextAtMs = clock.monotonicMs() + (this.#pending ? retryMs : idleMs);
   }

@@ -287,7 +287,7 @@ export class ElementReads {
    * one.
    */
   async #merge(from: string, meta: RecordKey, elements: Elements): Promise<void> {
-    const { replica } = this.#deps;
+    const { replica, ring, hints } = this.#deps;
     const flushTimestamp = replica.flushed.of(meta.db);
     const incoming: { readonly recordKey: RecordKey; readonly record: Record }[] = [];
     for (const { element, record } of elements) {
@@ -308,6 +308,9 @@ export class ElementReads {
           isOverwriting ? replica.merge(recordKey, record) : this.#mergeOne(recordKey, record),
         ),
       );
+    } finally {
+      // The cleanup of unowned records may have passed this slot already.
+      if (!ring.isOwner(meta.slot)) hints.unownedWrites += 1;
     }
   }
 

@@ -123,10 +123,12 @@ export function createDispatcher(
   };
   const reconciliations = new WeightedSemaphore(maxConcurrentReconciliations);
   sweeper.onInconsistent = ({ storageKey }) => {
+    const metaKey = parseRecordKey(storageKey);
+    // A copy that is being dropped is incomplete on purpose. Reconciliation would fetch it again.
+    if (!coordination.members.isOwner(metaKey.slot)) return;
     const { db, key } = parseDataKey(storageKey);
     const body = (txn: Transaction): void => txn.reconcile(db, key);
     const { transactions } = coordination.operations;
-    const metaKey = parseRecordKey(storageKey);
     const retryLater = (): void => replica.staging.recheck(metaKey);
     // Reconciliation may delete the key although no client asked for that, so it must read enough
     // replicas to see every acknowledged element.

@@ -60,8 +60,11 @@ export class HintStore {
   readonly #rows: HintRows;
   /** Number of best-effort (courtesy) hints rejected by the quota since startup. */
   refused = 0;
-  /** Number of writes that this node has executed as a fallback since startup. */
-  fallbackWrites = 0;
+  /**
+   * Number of times since startup that this node has stored records of keys that it does not own:
+   * writes that it executed as a fallback, and elements that it fetched from the owners.
+   */
+  unownedWrites = 0;
   #hasSeenPartial = false;
 
   constructor(replica: Replica, store: Store, system: System, options: HintStoreOptions) {
@@ -149,7 +152,7 @@ export class HintStore {
    */
   admitFallbackWrite(bytes: number): void {
     this.#enforceQuota(bytes, 'load-bearing');
-    this.fallbackWrites += 1;
+    this.unownedWrites += 1;
   }
 
   /**
