@@ -66,7 +66,8 @@ describe('ring-wide SCAN', () => {
     const deleted = removeSiblings(value, value.vv);
     // By position modulo 3: live everywhere, deleted except on c, and not yet written on a.
     for (const [at, recordKey] of recordKeys.entries()) {
-      for (const [name, node] of harness.nodes) {
+      for (const name of 'abc') {
+        const node = harness.node(name);
         if (at % 3 === 2 && name === 'a') continue;
         await node.mergeRecord(recordKey, at % 3 === 1 && name !== 'c' ? deleted : value);
       }
