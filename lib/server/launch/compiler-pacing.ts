@@ -24,9 +24,9 @@ export interface CompilerThresholds {
 export const samplePeriodMs = 250;
 const busyCommandsPerSecond = 1000;
 const commandsPerSecondPerTick = 800;
-/** The load is the rate that `lastingSamples` of the recent samples reach. */
+/** The load is the rate that half of the recent samples reach, so that frequent bursts count. */
 const recentSamples = 8;
-const lastingSamples = 6;
+const lastingSamples = 4;
 const minTicks = 3;
 const maxTicks = 40;
 /** By then, a function has run for about as long as it takes to compile. */

@@ -25,10 +25,18 @@ describe('CompilerPacing', () => {
 
   it('optimizes nothing early for occasional bursts', () => {
     for (let burst = 0; burst < 5; burst += 1) {
-      serve(4000, 1250);
+      serve(4000, 750);
       serve(0, 1500);
     }
     expect(settings).to.deep.equal([idle]);
+  });
+
+  it('counts a node as busy if it works half of the time', () => {
+    for (let burst = 0; burst < 10; burst += 1) {
+      serve(8000, 500);
+      serve(0, 500);
+    }
+    expect(settings).to.deep.equal([idle, busyWith(10)]);
   });
 
   it('optimizes only small functions early while the load is light', () => {
@@ -58,9 +66,9 @@ describe('CompilerPacing', () => {
     expect(settings).to.deep.equal([idle, busy, busyWith(10), busyWith(20), busyWith(40)]);
   });
 
-  it('lowers the threshold once the load has been lower for more than half a second', () => {
+  it('lowers the threshold once the load has been lower for more than a second', () => {
     serve(16_000, 2000);
-    serve(1000, 500);
+    serve(1000, 1000);
     expect(settings).to.deep.equal([idle, busyWith(20)]);
     serve(1000, samplePeriodMs);
     expect(settings).to.deep.equal([idle, busyWith(20), busy]);
