@@ -49,7 +49,7 @@ export function matchesScanPattern(pattern: Buffer, name: Buffer): boolean {
   return (pattern.length === 1 && pattern[0] === star) || globMatches(pattern, name);
 }
 
-/** Returns the bytes with which every match of the pattern starts. It stops at an escape. */
+/** Returns the literal prefix of a pattern: the bytes before its first wildcard or backslash. */
 export function literalPrefixOf(pattern: Buffer): Buffer {
   const end = pattern.findIndex((byte) => [star, question, open, backslash].includes(byte));
   return end < 0 ? pattern : pattern.subarray(0, end);

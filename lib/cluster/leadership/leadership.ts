@@ -69,7 +69,7 @@ const heartbeatIntervalMs = 100;
  * CPU starvation.
  */
 const longTickSteps = 500;
-/** Reading the clock costs as much as a short step. */
+/** The clock is read only periodically, because a read costs as much as a short step of work. */
 const stepsPerClockReading = 10;
 /** These timeouts and `drainTimeoutMs` count toward the 9 s allowed for a clean shutdown. */
 const stepDownTimeoutMs = 1000;

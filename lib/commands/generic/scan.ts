@@ -27,7 +27,7 @@ import { typeNameOf } from './types.ts';
 const defaultScanCount = 10;
 /** SCAN keeps going until it has examined this many keys, unless it finds COUNT matches first. */
 const minExaminedKeys = 1000;
-/** The part of a pattern's literal start that is sent to other members. */
+/** Maximum length of the literal prefix of a pattern that is sent to other members. */
 const maxPrefixBytes = 256;
 /**
  * A transaction is re-executed for every SCAN page that it requests, so page sizes double up to

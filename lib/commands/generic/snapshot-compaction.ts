@@ -41,7 +41,7 @@ export function compactSnapshot(
   });
 }
 
-/** Too many changes during a copy would void it, and leave its chunks behind for an hour. */
+/** Too many concurrent changes abort a copy, and its unused chunks then remain for an hour. */
 async function isCalmEnough({ deps }: CommandContext, elements: KeyElements): Promise<boolean> {
   const { size, textBytes } = elements;
   const copyMs = Math.max(size / copiedElementsPerMs, textBytes / copiedBytesPerMs);

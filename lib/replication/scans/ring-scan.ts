@@ -50,7 +50,10 @@ export interface ScanRequest {
   readonly count: number;
   /** Restricts the scan to these slots. Defaults to all slots. */
   readonly slots?: SlotSet | undefined;
-  /** A member that receives a prefix, even an empty one, returns only the live keys that have it. */
+  /**
+   * If set, even to an empty buffer, members return only live keys that start with it. Otherwise
+   * they also return deleted and expired keys.
+   */
   readonly prefix?: Buffer | undefined;
 }
 
@@ -67,7 +70,9 @@ interface MergedPage {
   readonly keys: readonly MergedKey[];
 }
 
-/** The page may include keys without the prefix. */
+/**
+ * Returns one SCAN page. It may include keys without the prefix, so the caller must filter them.
+ */
 export async function scanRing(deps: RingScanDeps, request: ScanRequest): Promise<KeyScanPage> {
   const { db, count, slots, prefix = emptyBytes } = request;
   const readAll = (from: number, left: number): Promise<MergedPage> =>

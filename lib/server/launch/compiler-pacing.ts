@@ -24,7 +24,7 @@ export interface CompilerThresholds {
 export const samplePeriodMs = 250;
 const busyCommandsPerSecond = 1000;
 const commandsPerSecondPerTick = 800;
-/** The load is the rate that half of the recent samples reach, so that frequent bursts count. */
+/** The load is the median command rate of the recent samples, so frequent bursts count as load. */
 const recentSamples = 8;
 const lastingSamples = 4;
 const minTicks = 3;

@@ -151,7 +151,8 @@ function snapshotCompactor(
   call: CommandContext,
 ): (meta: RecordKey) => Promise<boolean> {
   return async (meta) => {
-    // The next coordinator checks the collection when it first removes an element.
+    // Only the coordinator compacts. If that role has moved, a later removal triggers a check
+    // there.
     if (!coordination.operations.coordinatesWithQuorum(meta)) return true;
     const { n, r, w } = call.coordinator.quorum(meta.db);
     try {

@@ -13,7 +13,7 @@ import type { Storage } from './storage.ts';
 /** Upper bounds of LevelDB's overhead: for a row with its index row, and for its own files. */
 const rowOverheadBytes = 48;
 const fixedOverheadBytes = 2 * 1024 * 1024;
-/** The most that one compaction of the smallest tables usually writes before it frees anything. */
+/** Typical peak of temporary disk space for one compaction, at the minimum table size. */
 const maxCompactionBytes = 27 * 1024 * 1024;
 const cursorBytes = 256 * 1024;
 

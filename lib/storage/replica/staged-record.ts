@@ -109,7 +109,11 @@ export class StagedRecord implements CurrentRecord {
     return this.stored.nowMs;
   }
 
-  /** Counts a removal from a collection with a snapshot. A rollback does not undo this. */
+  /**
+   * Counts a removed element, and periodically requests a check of whether the collection's
+   * snapshot should be compacted. The count is an estimate, because it includes removals that are
+   * rolled back.
+   */
   countSnapshotRemoval(): void {
     const { collection } = this;
     collection.removalsSinceSnapshot += 1;

@@ -160,7 +160,10 @@ class OrderedRecords extends LoadedRecords {
     return changed !== undefined && changed !== this.#replica.elements.collections.peek(recordKey);
   }
 
-  /** Elements without a metadata row would be revived and deleted, so they rule this out. */
+  /**
+   * True if the key is known not to exist, so that a delete can skip it. False if it may have
+   * element rows without a metadata row, because the delete must remove those too.
+   */
   isCertainlyAbsent(recordKey: RecordKey): boolean {
     const { elements, rows } = this.#replica;
     if (this.isSpeculative || this.#load.known?.has(recordKey.id)) return false;

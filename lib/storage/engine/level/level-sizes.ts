@@ -4,9 +4,12 @@
  */
 
 const mb = 1024 * 1024;
-/** Two memtables then take at most a quarter of `cache-bytes`. */
+/** Cache size required per scale step, chosen so that two memtables use at most a quarter of it. */
 const cacheBytesPerScale = 64 * mb;
-/** The free-space reserve (disk-space.ts) then holds two of the largest compactions. */
+/**
+ * Disk capacity required per scale step, chosen so that the free-space reserve (disk-space.ts) can
+ * hold the output of two large compactions.
+ */
 const capacityBytesPerScale = 4096 * mb;
 const maxScale = 8;
 

@@ -82,9 +82,12 @@ export class Collection implements IndexOwner {
    * Tracks which of this node's element writes are all obsolete, so that their rows can be purged.
    */
   watermark: PurgeWatermark = noWatermark;
-  /** The number of elements removed since it was loaded or got its snapshot, if it has one. */
+  /**
+   * Elements removed since the collection was loaded or its snapshot was set. Zero without a
+   * snapshot.
+   */
   removalsSinceSnapshot = 0;
-  /** The value of that count after which the snapshot is next checked for dead elements. */
+  /** The snapshot is checked for dead elements when `removalsSinceSnapshot` exceeds this value. */
   nextSnapshotCheck = 0;
   /** True while it has changes whose rows have not been submitted. */
   hasUnwrittenChanges = false;
