@@ -6,6 +6,15 @@ export interface ScalingCase {
   readonly name: string;
   /** The smaller of the two sizes. */
   readonly size: number;
+  /**
+   * Set if only the smaller size leaves tombstones, because the larger one is a bulk removal. Reaping
+   * them is then part of the cost. This takes two minutes, so the case runs only once.
+   */
+  readonly leavesTombstones?: true;
+  /** Set if the operation can run repeatedly on the same data. */
+  readonly isRepeatable?: true;
+  /** Set if the operation writes nothing, and so defers no work. */
+  readonly isRead?: true;
   /** Returns the requests that create the data. Keys must start with `key`. */
   prepare(key: string, size: number): readonly Request[];
   /** Returns the measured requests, which are pipelined. */
@@ -64,6 +73,8 @@ const promoteScript = `
     redis.call('HSET', KEYS[1] .. ':' .. id, 'delay', 0)
   end`;
 
+const load: Request = ['DYN.LOAD', 'RDB', 'REPLACE'];
+
 export const scalingCases: readonly ScalingCase[] = [
   {
     name: 'drain script',
@@ -98,30 +109,35 @@ export const scalingCases: readonly ScalingCase[] = [
   },
   {
     name: 'XGROUP DESTROY',
+    leavesTombstones: true,
     size: 5000,
     prepare: pendingEntries,
     run: (key) => [['XGROUP', 'DESTROY', key, 'g']],
   },
   {
     name: 'XGROUP DELCONSUMER',
+    leavesTombstones: true,
     size: 5000,
     prepare: pendingEntries,
     run: (key) => [['XGROUP', 'DELCONSUMER', key, 'g', 'c']],
   },
   {
     name: 'XTRIM of half',
+    leavesTombstones: true,
     size: 5000,
     prepare: stream,
     run: (key, size) => [['XTRIM', key, 'MAXLEN', size / 2]],
   },
   {
     name: 'SPOP of half',
+    leavesTombstones: true,
     size: 10_000,
     prepare: set,
     run: (key, size) => [['SPOP', key, size / 2]],
   },
   {
     name: 'LREM of half',
+    leavesTombstones: true,
     size: 10_000,
     prepare: (key, size) => fill(['RPUSH', key], size, (at) => [at % 2]),
     run: (key) => [['LREM', key, 0, 1]],
@@ -152,12 +168,15 @@ export const scalingCases: readonly ScalingCase[] = [
   },
   {
     name: 'DYN.LOAD of a zset',
+    isRepeatable: true,
     size: 30_000,
-    prepare: (key, size) => [...sortedSet(key, size), ['SAVE']],
-    run: () => [['DYN.LOAD', 'RDB', 'REPLACE']],
+    prepare: (key, size) => [...sortedSet(key, size), ['SAVE'], load],
+    run: () => [load],
   },
   {
     name: 'KEYS after expiry',
+    isRepeatable: true,
+    isRead: true,
     size: 6000,
     prepare: (key, size) => times(size, (at) => ['SET', key + at, at, 'PX', 100]),
     run: () => [['KEYS', '*']],

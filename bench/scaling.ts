@@ -3,8 +3,9 @@
  *
  *   npm run bench:scaling [-- --nodes 3] [--only pattern] [--runs 3]
  *
- * Each operation runs once to warm up, and then several times at two sizes, one ten times the other. The
- * CPU time is the median for all nodes, including deferred work and excluding their idle load. The wait is the longest that a GET of another key took on any node.
+ * Each operation is measured ten times in a row at one size, and once at ten times that size. Both
+ * measurements thus process the same amount of data, and noise and deferred work weigh equally in them.
+ * docs/reference/benchmarks.md explains the columns.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RawClient, type RawReply } from '../spec/support/raw-client.ts';
@@ -19,6 +20,7 @@ const { values } = parseOptions(import.meta.url, {
   only: { type: 'string', default: '' },
   runs: { type: 'string', default: '3' },
 });
+const factor = 10;
 const pipelineDepth = 200;
 const probeIntervalMs = 10;
 /** A node flushes its write buffer after a second without writes. */
@@ -26,7 +28,8 @@ const flushDelayMs = 1200;
 const samplePeriodMs = 200;
 /** The nodes count as quiet below this share of a core each. */
 const quietShare = 0.1;
-const maxSettleMs = 10_000;
+/** Owners confirm a tombstone within this time, and purge it after a grace period of 90 s. */
+const confirmDelayMs = 9000;
 
 const ring = await RingProcess.start({ nodes: Number(values.nodes) });
 const pids = ring.nodes.map(({ pid }) => pid);
@@ -35,47 +38,68 @@ const probes = await Promise.all(ring.nodes.map(({ port }) => RawClient.connect(
 let keysUsed = 0;
 let idleShare = 0;
 try {
+  idleShare = Math.min(await measureLoad(2000), await measureLoad(2000));
   printRow(['operation', 'size', 'CPU ms', 'at 10x', 'ratio', 'wait ms']);
-  for (const operation of scalingCases) {
-    const { name, size } = operation;
-    if (!new RegExp(values.only, 'i').test(name)) continue;
-    await measure(operation, size);
-    idleShare = Math.min(await measureLoad(1000), await measureLoad(1000));
-    const small = await measureRepeatedly(operation, size);
-    const large = await measureRepeatedly(operation, 10 * size);
-    const ratio = (large.cpuMs / small.cpuMs).toFixed(1);
-    const [smallMs, largeMs] = [small.cpuMs.toFixed(0), large.cpuMs.toFixed(0)];
-    printRow([name, String(size), smallMs, largeMs, ratio, large.waitMs.toFixed(0)]);
-  }
+  for (const operation of scalingCases)
+    if (new RegExp(values.only, 'i').test(operation.name)) printRow(await compareSizes(operation));
 } finally {
   for (const connection of [client, ...probes]) await connection.close();
   await ring.remove();
 }
 
 interface Cost {
+  /** The CPU time of all nodes for one operation, without their idle load. */
   readonly cpuMs: number;
+  /** The longest that a GET of another key took on any node. */
   readonly waitMs: number;
 }
 
-async function measureRepeatedly(operation: ScalingCase, size: number): Promise<Cost> {
-  const costs: Cost[] = [];
-  while (costs.length < Number(values.runs)) costs.push(await measure(operation, size));
-  const times = costs.map(({ cpuMs }) => cpuMs).sort((a, b) => a - b);
-  return {
-    cpuMs: times[Math.floor(times.length / 2)] ?? 0,
-    waitMs: Math.max(...costs.map(({ waitMs }) => waitMs)),
-  };
+/** Returns the table row of the run with the median ratio. */
+async function compareSizes(operation: ScalingCase): Promise<string[]> {
+  const { name, size, leavesTombstones } = operation;
+  await warmUp(operation);
+  const runs: { small: Cost; large: Cost; ratio: number }[] = [];
+  while (runs.length < (leavesTombstones ? 1 : Number(values.runs))) {
+    const small = await measure(operation, size, factor);
+    const large = await measure(operation, factor * size, 1);
+    runs.push({ small, large, ratio: large.cpuMs / small.cpuMs });
+  }
+  const median = runs.toSorted((a, b) => a.ratio - b.ratio)[Math.floor(runs.length / 2)];
+  if (median === undefined) throw new Error('--runs must be at least 1');
+  const waitMs = Math.max(...runs.map(({ large }) => large.waitMs));
+  const times = [median.small.cpuMs, median.large.cpuMs].map((ms) => ms.toFixed(0));
+  return [name, String(size), ...times, median.ratio.toFixed(1), waitMs.toFixed(0)];
 }
 
-async function measure({ prepare, run }: ScalingCase, size: number): Promise<Cost> {
-  keysUsed += 1;
-  const key = `key${keysUsed}:`;
+async function warmUp(operation: ScalingCase): Promise<void> {
+  for (const size of [operation.size, factor * operation.size])
+    for (const requests of await prepare(operation, size, 1)) await sendAll(requests);
+}
+
+/** Replaces all data by that of `count` operations, and returns the requests of each. */
+async function prepare(
+  operation: ScalingCase,
+  size: number,
+  count: number,
+): Promise<(readonly Request[])[]> {
   await sendAll([['FLUSHALL']]);
-  const preparation = prepare(key, size);
-  for (let at = 0; at < preparation.length; at += pipelineDepth)
-    await sendAll(preparation.slice(at, at + pipelineDepth));
+  while ((await sumOfInfo('records')) > 0) await delay(samplePeriodMs);
+  const operations: (readonly Request[])[] = [];
+  for (let done = 0; done < count; done += 1) {
+    if (done === 0 || !operation.isRepeatable) {
+      keysUsed += 1;
+      const requests = operation.prepare(`key${keysUsed}:`, size);
+      for (let at = 0; at < requests.length; at += pipelineDepth)
+        await sendAll(requests.slice(at, at + pipelineDepth));
+    }
+    operations.push(operation.run(`key${keysUsed}:`, size));
+  }
+  return operations;
+}
+
+async function measure(operation: ScalingCase, size: number, count: number): Promise<Cost> {
+  const operations = await prepare(operation, size, count);
   await settle();
-  const requests = run(key, size);
   let isRunning = true;
   let waitMs = 0;
   const probing = probes.map(async (probe) => {
@@ -85,15 +109,39 @@ async function measure({ prepare, run }: ScalingCase, size: number): Promise<Cos
       waitMs = Math.max(waitMs, performance.now() - startMs);
     }
   });
+  let cpuMs = await measureWork(async () => {
+    try {
+      for (const requests of operations) await sendAll(requests);
+    } finally {
+      isRunning = false;
+      await Promise.all(probing);
+    }
+    if (!operation.isRead) await settle();
+  });
+  if (operation.leavesTombstones) cpuMs += await measureReaping();
+  return { cpuMs: cpuMs / count, waitMs };
+}
+
+/** Returns the CPU time spent on reaping all tombstones. Their grace period is not counted. */
+async function measureReaping(): Promise<number> {
+  let left = await sumOfInfo('tombstones');
+  if (left === 0) return 0;
+  let cpuMs = await measureWork(() => delay(confirmDelayMs));
+  while (left > 0) {
+    const periodCpuMs = await measureWork(() => delay(flushDelayMs));
+    const before = left;
+    left = await sumOfInfo('tombstones');
+    if (left < before) cpuMs += periodCpuMs;
+  }
+  return cpuMs + (await measureWork(settle));
+}
+
+/** Returns the CPU time that all nodes use during `work`, without their idle load. */
+async function measureWork(work: () => Promise<void>): Promise<number> {
   const before = cpuMicros(pids);
   const startMs = performance.now();
-  const running = sendAll(requests).finally(() => {
-    isRunning = false;
-  });
-  await Promise.all([running, ...probing]);
-  await settle();
-  const idleMs = idleShare * (performance.now() - startMs);
-  return { cpuMs: (cpuMicros(pids) - before) / 1000 - idleMs, waitMs };
+  await work();
+  return (cpuMicros(pids) - before) / 1000 - idleShare * (performance.now() - startMs);
 }
 
 /** Returns the number of cores that all nodes use during the next period. */
@@ -105,10 +153,14 @@ async function measureLoad(periodMs: number): Promise<number> {
 
 /** Waits for the work that earlier requests have left behind. */
 async function settle(): Promise<void> {
-  const endMs = performance.now() + maxSettleMs;
   await delay(flushDelayMs - samplePeriodMs);
-  while ((await measureLoad(samplePeriodMs)) > quietShare * pids.length)
-    if (performance.now() > endMs) return;
+  let load = Number.POSITIVE_INFINITY;
+  while (load > quietShare * pids.length) load = await measureLoad(samplePeriodMs);
+}
+
+async function sumOfInfo(field: string): Promise<number> {
+  const counts = await Promise.all(ring.nodes.map((node) => node.info(field)));
+  return counts.reduce((sum, count) => sum + Number(count), 0);
 }
 
 async function sendAll(requests: readonly Request[]): Promise<void> {
