@@ -30,6 +30,7 @@ const samplePeriodMs = 200;
 const quietShare = 0.1;
 /** Owners confirm a tombstone within this time, and purge it after a grace period of 90 s. */
 const confirmDelayMs = 9000;
+const reapDelayMs = 105_000;
 
 const ring = await RingProcess.start({ nodes: Number(values.nodes) });
 const pids = ring.nodes.map(({ pid }) => pid);
@@ -111,7 +112,11 @@ async function measure(operation: ScalingCase, size: number, count: number): Pro
   });
   let cpuMs = await measureWork(async () => {
     try {
-      for (const requests of operations) await sendAll(requests);
+      for (const requests of operations) {
+        await sendAll(requests);
+        // The next repetition would otherwise replace the data before its deferred work is done.
+        if (operation.isRepeatable && !operation.isRead) await settle();
+      }
     } finally {
       isRunning = false;
       await Promise.all(probing);
@@ -127,7 +132,8 @@ async function measureReaping(): Promise<number> {
   let left = await sumOfInfo('tombstones');
   if (left === 0) return 0;
   let cpuMs = await measureWork(() => delay(confirmDelayMs));
-  while (left > 0) {
+  // The few tombstones of packed elements are never reaped.
+  for (const endMs = performance.now() + reapDelayMs; left > 0 && performance.now() < endMs; ) {
     const periodCpuMs = await measureWork(() => delay(flushDelayMs));
     const before = left;
     left = await sumOfInfo('tombstones');
