@@ -34,7 +34,8 @@ describe('a node with fenced storage', () => {
   /** Fences the storage while the node waits for the read quorum of these commands. */
   async function runWhileFencing(...commands: readonly (readonly string[])[]): Promise<unknown[]> {
     const links = [0, 1, 2, 3].map((peer) => [ring.at(peer).host, fencedName] as const);
-    await ring.time.advance(100);
+    // Shortly after a write, the node would execute the next one without reading.
+    await ring.time.advance(1000);
     for (const link of links) ring.network.hold(...link);
     const replies = commands.map((words) => ring.begin(fenced, ring.session(fenced), ...words));
     await ring.time.advance(5);
