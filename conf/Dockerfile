@@ -27,8 +27,8 @@ COPY --from=build /build/conf/entrypoint.sh ./
 RUN cd /usr/local/bin && ln -s /usr/bin/redis-cli valkey-cli \
   && for name in redynamo redis-server valkey-server; do ln -s /app/dist/main.js "$name"; done
 RUN install --directory --owner=node --group=node --mode=0700 /data
-# The user node. Kubernetes can verify runAsNonRoot only for a numeric ID.
-USER 1000:1000
+# As in the Redis image, there is no USER: the entrypoint drops its privileges, and becomes the owner of
+# /data. For a new volume that is the user node (1000).
 # With / as the working directory, the default dir (./data) is the volume.
 WORKDIR /
 VOLUME /data

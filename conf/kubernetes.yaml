@@ -51,11 +51,11 @@ metadata:
 spec:
   serviceName: redynamo-peers
   replicas: 3
-  # The first pod cannot become ready alone. Updates still replace one pod at a time.
+  # The first pod cannot become ready alone.
   podManagementPolicy: Parallel
-  updateStrategy: { type: RollingUpdate }
-  # Gives a restarted node time to receive the writes that it missed.
-  minReadySeconds: 30
+  # With that policy, a rolling update would delete a healthy pod while another is down. Run
+  # conf/kubernetes-rollout.sh after each change instead.
+  updateStrategy: { type: OnDelete }
   selector:
     matchLabels: { app.kubernetes.io/name: redynamo }
   template:

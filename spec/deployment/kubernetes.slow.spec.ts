@@ -1,11 +1,13 @@
 /** Tests conf/kubernetes.yaml as far as possible without a cluster. */
-import { readFileSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { Redis } from 'ioredis';
 import { reservePorts } from '../support/ports.ts';
 import { until } from '../support/ring-process.ts';
 import { root } from '../support/root.ts';
+import { createTempDirectory } from '../support/server-process.ts';
 import {
   budget,
   clientService,
@@ -42,9 +44,50 @@ describe('the Kubernetes manifest', () => {
     }
   });
 
+  it('leaves the restarts of an update to the rollout script', () => {
+    expect(statefulSet.spec.updateStrategy).to.deep.equal({ type: 'OnDelete' });
+  });
+
+  describe('with its rollout script', () => {
+    /** Returns the exit code, and the calls of a fake kubectl that concern pods. */
+    function roll(pods: string, waitExitCode: number): [number | null, string[]] {
+      const dir = createTempDirectory();
+      const kubectl = `#!/bin/sh
+        case "$*" in
+        *'get pods'*'controller-revision-hash!=7'*) echo '${pods}' ;;
+        *' get '*) echo 7 ;;
+        *' exec '*) echo "$*"; exit ${waitExitCode} ;;
+        *' delete '*) echo "$*" ;;
+        esac`;
+      writeFileSync(join(dir, 'kubectl'), kubectl, { mode: 0o755 });
+      const env = { PATH: `${dir}:${process.env['PATH']}` };
+      const script = join(root, 'conf/kubernetes-rollout.sh');
+      const { status, stdout } = spawnSync('sh', [script, '-n', 'prod'], { env });
+      return [status, `${stdout}`.replaceAll('-n prod ', '').trim().split('\n')];
+    }
+
+    it('replaces a broken pod first, and each other one once the ring is healthy', () => {
+      expect(roll('r-0=True r-1= r-2=True ', 0)).to.deep.equal([
+        0,
+        [
+          'delete pod r-1',
+          ...['exec r-0 -- redynamo wait', 'delete pod r-0'],
+          ...['exec r-2 -- redynamo wait', 'delete pod r-2'],
+        ],
+      ]);
+    });
+
+    it('deletes no healthy pod while another is down', () => {
+      expect(roll('r-0=False r-1=True r-2=True ', 4)).to.deep.equal([
+        4,
+        ['delete pod r-0', 'exec r-1 -- redynamo wait'],
+      ]);
+    });
+  });
+
   it('runs the image of this version as its numeric user', () => {
     const { runAsUser, runAsGroup } = template.spec.securityContext;
-    expect(read('conf/Dockerfile')).to.include(`\nUSER ${runAsUser}:${runAsGroup}\n`);
+    expect(read('conf/entrypoint.sh')).to.include(`owner=${runAsUser}:${runAsGroup}\n`);
     expect(container.image).to.equal(`redynamo:${JSON.parse(read('package.json')).version}`);
   });
 

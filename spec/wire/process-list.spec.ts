@@ -43,7 +43,7 @@ describe('the process list', () => {
   it('shows no secret of a server started by the container entrypoint', async () => {
     child = spawnRedynamo(
       [...args, '--bind', '127.0.0.1'],
-      ['sh', join(root, 'conf/entrypoint.sh')],
+      ['env', '-C', createTempDirectory(), 'sh', join(root, 'conf/entrypoint.sh')],
     );
     await child.waitForOutput(/ready to accept connections/);
     await expectMasked(child.process.pid);
