@@ -1293,7 +1293,7 @@ export const scenarios: { readonly [title: string]: string } = {
     MODULE
     COMMAND HELP x`,
   'REPLICAOF NO ONE, MEMORY PURGE and BGREWRITEAOF are accepted as no-ops': raw`
-    COMMAND INFO replicaof slaveof bgrewriteaof memory|purge
+    COMMAND INFO replicaof slaveof bgrewriteaof memory|purge memory|stats memory|doctor
     REPLICAOF NO ONE
     SLAVEOF no one
     MEMORY PURGE

@@ -23,6 +23,7 @@ import {
   parseClampedInteger,
   retainArguments,
 } from '../protocol/arguments.ts';
+import { memoryReportCommands } from './memory-report.ts';
 
 /** Up to this length Redis calls the encoding `embstr`. */
 const maxEmbeddedBytes = 44;
@@ -221,6 +222,7 @@ export const inspectionCommands: readonly Command[] = [
         syntax: 'key [SAMPLES count]',
         handler: usage,
       },
+      ...memoryReportCommands,
       {
         name: 'purge',
         arity: 2,

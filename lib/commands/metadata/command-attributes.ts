@@ -101,6 +101,11 @@ const nondeterministic = 'nondeterministic_output';
 const unordered = 'nondeterministic_output_order';
 
 export const commandTips: ReadonlyMap<string, readonly string[]> = new Map([
+  ...forCommands('memory|stats memory|doctor', [
+    nondeterministic,
+    allShards,
+    'response_policy:special',
+  ]),
   ...forCommands('ping memory|purge', [allShards, allSucceeded]),
   ...forCommands('client|info client|list time ttl pttl', [nondeterministic]),
   ...forCommands('cluster|slots cluster|shards cluster|nodes cluster|info', [nondeterministic]),

@@ -38,8 +38,10 @@ incrbyfloat string 2.6.0 3 1:1:1 denyoom,fast,write
 keys generic 1.0.0 2 0:0:0 readonly
 lcs string 7.0.0 -3 1:2:1 readonly
 memory server 4.0.0 -2 0:0:0 -
+memory|doctor server 4.0.0 2 0:0:0 -
 memory|help server 4.0.0 2 0:0:0 loading,stale
 memory|purge server 4.0.0 2 0:0:0 -
+memory|stats server 4.0.0 2 0:0:0 -
 memory|usage server 4.0.0 -3 2:2:1 readonly
 mget string 1.0.0 -2 1:-1:1 fast,readonly
 move generic 1.0.0 3 1:1:1 fast,write
