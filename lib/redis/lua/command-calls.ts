@@ -67,9 +67,10 @@ function isGlobal(node: Expression | undefined, name: string): boolean {
   return node?.kind === 'global' && node.name === name;
 }
 
-/** Returns `name` if the expression is `redis.name`. */
+/** Returns `name` if the expression is `redis.name` or `server.name`. */
 function redisMemberOf(node: Expression): string | undefined {
-  const isMember = node.kind === 'index' && isGlobal(node.object, 'redis');
+  const isMember =
+    node.kind === 'index' && (isGlobal(node.object, 'redis') || isGlobal(node.object, 'server'));
   return isMember && node.key.kind === 'string' ? node.key.value : undefined;
 }
 

@@ -2,7 +2,12 @@
 
 import { RedisError } from '../../base/errors.ts';
 import { type CompiledLua, compileLua } from './compiler/compile.ts';
-import { createLuaGlobals, createReadOnlyTable, createStrictTable } from './globals.ts';
+import {
+  createApiGlobals,
+  createLuaGlobals,
+  createReadOnlyTable,
+  createStrictTable,
+} from './globals.ts';
 import type { ResumableRun } from './host.ts';
 import {
   type FunctionLibrary,
@@ -15,7 +20,7 @@ import {
 import { loadTimeRedisLibrary, raiseRedisError, redisLibrary } from './redis-library.ts';
 import { decodeLuaString } from './replies.ts';
 import { formatLuaError, ResumableLuaRun, runLuaChunk, toLuaStrings } from './run.ts';
-import { openScriptSession, withVersionConstants } from './session.ts';
+import { openScriptSession } from './session.ts';
 import { functionNamePattern, invalidNameMessage, parseLibraryShebang } from './shebang.ts';
 import { LuaSyntaxError } from './syntax/lexer.ts';
 import { started } from './values/coroutine.ts';
@@ -147,28 +152,22 @@ function hideWhileLoading(name: string, value: LuaValue): LuaValue {
   };
 }
 
-const globals = createLuaGlobals({
-  redis: withVersionConstants(
-    createReadOnlyTable({
-      ...Object.fromEntries(
-        Object.entries(redisLibrary).map(([name, value]) => [name, hideWhileLoading(name, value)]),
-      ),
-      register_function: registerFunction,
-    }),
+const runTimeLibrary = {
+  ...Object.fromEntries(
+    Object.entries(redisLibrary).map(([name, value]) => [name, hideWhileLoading(name, value)]),
   ),
-});
+  register_function: registerFunction,
+};
+const globals = createLuaGlobals(createApiGlobals(runTimeLibrary, createReadOnlyTable));
 
+const loadTimeLibrary = {
+  ...loadTimeRedisLibrary,
+  log: (...args: LuaValue[]) =>
+    targetName === undefined ? loadTimeRedisLibrary.log(...args) : none,
+  register_function: registerFunction,
+};
 /** The only globals visible to a library's top-level code. */
-const loadingGlobals = createStrictTable({
-  redis: withVersionConstants(
-    createStrictTable({
-      ...loadTimeRedisLibrary,
-      log: (...args: LuaValue[]) =>
-        targetName === undefined ? loadTimeRedisLibrary.log(...args) : none,
-      register_function: registerFunction,
-    }),
-  ),
-});
+const loadingGlobals = createStrictTable(createApiGlobals(loadTimeLibrary, createStrictTable));
 
 /**
  * Compiles a library and registers its functions. Throws a `RedisError` on failure. See `ScriptRun`

@@ -11,7 +11,7 @@ import { cmsgpackLibrary } from './library/message-pack.ts';
 import { text } from './library/string.ts';
 import { structLibrary } from './library/struct.ts';
 import { table } from './library/table.ts';
-import { redisLibrary } from './redis-library.ts';
+import { redisLibrary, serverConstants } from './redis-library.ts';
 import { withVersionConstants } from './session.ts';
 import { stringMetatable } from './values/call.ts';
 import { raiseLuaError } from './values/errors.ts';
@@ -58,11 +58,22 @@ const libraries: Entries = {
   coroutine: createReadOnlyTable(coroutineLibrary),
   cmsgpack: createReadOnlyTable(cmsgpackLibrary),
   math: createReadOnlyTable(mathLibrary),
-  redis: withVersionConstants(createReadOnlyTable(redisLibrary)),
+  ...createApiGlobals(redisLibrary, createReadOnlyTable),
   string: strings,
   struct: createReadOnlyTable(structLibrary),
   table: createReadOnlyTable(table),
 };
+
+/** Returns the library under Redis' name and under Valkey's. */
+export function createApiGlobals(
+  library: Entries,
+  createTable: (entries: Entries) => Table,
+): Entries {
+  return {
+    redis: withVersionConstants(createTable(library)),
+    server: withVersionConstants(createTable({ ...library, ...serverConstants })),
+  };
+}
 
 /** Creates a globals table with the standard libraries, the entries in `extra`, and `_G`. */
 export function createLuaGlobals(extra: Entries): Table {

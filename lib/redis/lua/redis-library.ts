@@ -130,6 +130,13 @@ export const loadTimeRedisLibrary = {
   REDIS_VERSION_NUM: redis70.number,
 };
 
+/** Valkey calls the library `server`, and adds these. The version is the one closest to Redis 7.0. */
+export const serverConstants = {
+  SERVER_NAME: 'redynamo',
+  VALKEY_VERSION: '7.2.4',
+  VALKEY_VERSION_NUM: 0x07_02_04,
+};
+
 export const redisLibrary = {
   ...loadTimeRedisLibrary,
   ...markSingleResult({
