@@ -84,6 +84,27 @@ describe('the Sentinel port', () => {
     expect(await run('AUTH watch')).to.equal('OK');
   });
 
+  it("lets the data port's named users look, but not around its password", async () => {
+    const { client: admin } = ring.node(0);
+    await admin.acl('SETUSER', 'app', 'on', '>pw');
+    await admin.acl('SETUSER', 'open', 'on', 'nopass');
+    expect(await run('AUTH app pw')).to.equal('OK');
+    expect(await run('SENTINEL FAILOVER cache')).to.include('NOGOODSLAVE');
+    await configure('sentinel-requirepass', 'watch');
+    await run('RESET');
+    for (const wrong of ['app x', 'open x', 'default x', 'absent pw'])
+      expect(await run(`AUTH ${wrong}`)).to.include('WRONGPASS');
+    expect(await run('HELLO 2 AUTH app pw')).to.include('mode,sentinel');
+    expect(await run('SENTINEL MASTERS')).to.include('name,cache');
+    for (const line of ['SENTINEL FAILOVER cache', 'CLIENT KILL TYPE normal'])
+      expect(await run(line)).to.include('NOPERM');
+  });
+
+  it('refuses TLS settings with which no client could connect', async () => {
+    const onlyPsk = ['tls-protocols', 'TLSv1.2', 'tls-ciphers', 'PSK-AES128-GCM-SHA256'];
+    expect(await configure(...onlyPsk).catch(String)).to.include('a trial handshake failed');
+  });
+
   it('limits subscriptions, request sizes and connections', async () => {
     expect(await run(`SUBSCRIBE${' c'.repeat(129)}`)).to.include('128 subscriptions');
     await configure('maxclients', '2');

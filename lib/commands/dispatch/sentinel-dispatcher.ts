@@ -5,11 +5,15 @@
 
 import { assert } from '../../base/assert.ts';
 import { RedisError } from '../../base/errors.ts';
-import type { Command, CommandContext } from '../core/command.ts';
+import type { Command, CommandContext, Handler } from '../core/command.ts';
 import type { CommandDeps, ConnectionsDeps } from '../core/deps.ts';
 import { redisVersionOf } from '../protocol/redis-version.ts';
 import { masterNames } from '../sentinel/sentinel-addresses.ts';
-import { recordsOf, sentinelCommand } from '../sentinel/sentinel-command.ts';
+import {
+  recordsOf,
+  requireSentinelOperator,
+  sentinelCommand,
+} from '../sentinel/sentinel-command.ts';
 import { createInfoHandler } from '../server/info.ts';
 import type { Settings } from '../settings/settings.ts';
 import { Dispatcher } from './dispatcher.ts';
@@ -66,10 +70,25 @@ function sentinelTable(): readonly Command[] {
     ...['hello', 'auth', 'ping', 'quit', 'reset', 'command'].map(dataCommand),
     ...['subscribe', 'psubscribe'].map(dataCommand).map(withSubscriptionLimit),
     ...['unsubscribe', 'punsubscribe'].map(dataCommand),
-    { ...client, subcommands: subcommands.filter(({ name }) => clientSubcommands.includes(name)) },
+    {
+      ...client,
+      subcommands: subcommands
+        .filter(({ name }) => clientSubcommands.includes(name))
+        .map(guardKill),
+    },
     { ...dataCommand('info'), handler: info },
     { ...dataCommand('role'), handler: role },
   ];
+}
+
+function guardKill(row: Command): Command {
+  const { name, handler } = row;
+  if (name !== 'kill' || handler === undefined) return row;
+  const guarded: Handler = (call, args) => {
+    requireSentinelOperator(call, 'client|kill');
+    return handler(call, args);
+  };
+  return { ...row, handler: guarded };
 }
 
 function dataCommand(name: string): Command {

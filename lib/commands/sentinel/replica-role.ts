@@ -1,6 +1,7 @@
 /**
- * Makes a node report itself as a replica on `sentinel-replica-port`, because some Sentinel clients
- * read only from a server that does. The port is otherwise an ordinary client port.
+ * Makes a node report itself as a replica, because some Sentinel clients read only from a server that
+ * does. On `sentinel-replica-port`, which is otherwise an ordinary client port, every command says so.
+ * Without that port, only ROLE does: other programs use INFO to check that a server accepts writes.
  */
 
 import type { Reply } from '../../redis/resp/reply.ts';
@@ -8,16 +9,26 @@ import type { CommandContext } from '../core/command.ts';
 import type { InfoFields } from '../core/deps.ts';
 import { type Address, addressResolver } from './sentinel-addresses.ts';
 
+const replicaPorts = ['sentinel-replica-port', 'sentinel-replica-tls-port'];
+
+/** True if the Sentinels list the port that the client has connected to as a replica. */
+export function isListedAsReplica(call: CommandContext): boolean {
+  const { cluster, settings } = call.deps;
+  if (replicaPorts.some((name) => settings.number(name) > 0)) return isOnReplicaPort(call);
+  const master = cluster.sentinel?.view.master;
+  return master?.isAvailable === true && !master.isSelf;
+}
+
 export function isOnReplicaPort({ deps, session }: CommandContext): boolean {
   if (deps.cluster.sentinel === undefined) return false;
-  return ['sentinel-replica-port', 'sentinel-replica-tls-port'].some((name) => {
+  return replicaPorts.some((name) => {
     const port = deps.settings.number(name);
     return port > 0 && session.localAddress.endsWith(`:${port}`);
   });
 }
 
 /** The reply to ROLE. */
-export function replicaPortRole(call: CommandContext): Reply {
+export function replicaRole(call: CommandContext): Reply {
   const { host, port, isUp } = masterLink(call);
   return ['slave', host, port, isUp ? 'connected' : 'connect', 0];
 }

@@ -1,6 +1,6 @@
 /**
- * The SENTINEL command. A node that knows of no available master says so in the form that makes each
- * client ask the next Sentinel.
+ * The SENTINEL command. During an election, a request for the master waits briefly for the result. If
+ * there is none, the reply has the form that makes most clients ask the next Sentinel.
  */
 
 import { assert } from '../../base/assert.ts';
@@ -9,6 +9,8 @@ import { RedisError } from '../../base/errors.ts';
 import { globMatches } from '../../base/glob.ts';
 import { decodeLossless, encodeLossless } from '../../base/lossless-utf8.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
+import { sleepFor } from '../../base/runtime/interfaces.ts';
+import type { SentinelMember } from '../../cluster/sentinel/master-election.ts';
 import { nullArray, ok, type Reply, SimpleString } from '../../redis/resp/reply.ts';
 import type { Command, CommandContext, Handler } from '../core/command.ts';
 import type { ClusterDeps } from '../core/deps.ts';
@@ -17,6 +19,9 @@ import { addressResolver, masterNames } from './sentinel-addresses.ts';
 import { SentinelRecords } from './sentinel-records.ts';
 
 const noMaster = 'this node reaches no member that can serve clients';
+
+const maxElectionMs = 500;
+const electionPollMs = 20;
 
 function electionOf({ deps }: CommandContext): NonNullable<ClusterDeps['sentinel']> {
   assert(deps.cluster.sentinel !== undefined, 'a node with a Sentinel port runs the election');
@@ -27,18 +32,26 @@ export function recordsOf(call: CommandContext): SentinelRecords {
   return new SentinelRecords(electionOf(call).view, call.deps.settings, call.session);
 }
 
-const masterAddress: Handler = (call, [, , name = emptyBytes]) => {
+async function awaitMaster(call: CommandContext): Promise<SentinelMember | undefined> {
+  for (let waitedMs = 0; ; waitedMs += electionPollMs) {
+    const { master } = electionOf(call).view;
+    if (master?.isAvailable) return master;
+    if (waitedMs >= maxElectionMs) return undefined;
+    await sleepFor(call.deps.system.timers, electionPollMs);
+  }
+}
+
+const masterAddress: Handler = async (call, [, , name = emptyBytes]) => {
   const { settings } = call.deps;
-  const { master } = electionOf(call).view;
-  if (!master?.isAvailable || !masterNames(settings).includes(decodeLossless(name)))
-    return nullArray;
+  const master = masterNames(settings).includes(decodeLossless(name)) && (await awaitMaster(call));
+  if (!master) return nullArray;
   const { host, port } = addressResolver(settings, call.session)(master, 'master');
   return [host, String(port)];
 };
 
-function describeMaster(call: CommandContext, name: string): Reply {
-  const { master } = electionOf(call).view;
-  if (!master?.isAvailable) throw new RedisError(`CLUSTERDOWN ${noMaster}`);
+async function describeMaster(call: CommandContext, name: string): Promise<Reply> {
+  const master = await awaitMaster(call);
+  if (master === undefined) throw new RedisError(`CLUSTERDOWN ${noMaster}`);
   return recordsOf(call).master(name, master);
 }
 
@@ -58,7 +71,15 @@ function checkQuorum(call: CommandContext): Reply {
   );
 }
 
+/** With `sentinel-requirepass`, the data port's users may only look. */
+export function requireSentinelOperator({ deps, session }: CommandContext, command: string): void {
+  const operator = deps.connections.users.default;
+  if (session.user === undefined || session.user === operator || operator.isPasswordless) return;
+  throw new RedisError(`NOPERM only the default user may run '${command}' on the Sentinel port`);
+}
+
 async function failOver(call: CommandContext): Promise<Reply> {
+  requireSentinelOperator(call, 'sentinel|failover');
   if (await electionOf(call).failOver()) return ok;
   throw new RedisError('NOGOODSLAVE No suitable replica to promote');
 }

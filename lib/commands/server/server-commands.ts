@@ -7,7 +7,7 @@ import { type Command, type CommandContext, stableAcrossRetries } from '../core/
 import { helpSubcommand } from '../core/help.ts';
 import { isKeyword } from '../protocol/arguments.ts';
 import { wrongSubcommand } from '../protocol/errors.ts';
-import { isOnReplicaPort, replicaPortRole } from '../sentinel/replica-role.ts';
+import { isListedAsReplica, replicaRole } from '../sentinel/replica-role.ts';
 import { info } from './info.ts';
 import { isProtectedActionAllowed } from './protected-actions.ts';
 import { waitAofCommand, waitCommand } from './wait.ts';
@@ -92,7 +92,7 @@ export const serverCommands: readonly Command[] = [
     syntax: '',
     handler: (call) =>
       call.deps.imports?.role() ??
-      (isOnReplicaPort(call) ? replicaPortRole(call) : ['master', 0, []]),
+      (isListedAsReplica(call) ? replicaRole(call) : ['master', 0, []]),
   },
   {
     ...common,

@@ -10,6 +10,7 @@
  */
 
 import type { Socket } from 'node:net';
+import { noop } from '../../base/maybe-promise.ts';
 import type { System, Timer } from '../../base/runtime/interfaces.ts';
 import { listenOnAll } from '../../base/runtime/listening.ts';
 import type { Dispatch } from '../../commands/core/dispatch.ts';
@@ -86,6 +87,7 @@ export class RespServer {
   #woken: Connection[] = [];
   readonly #listeners: ClientListener[] = [];
   readonly #tlsListeners: TlsListener[] = [];
+  #lastChange: Promise<void> = Promise.resolve();
   #port = 0;
   #sweepTimer: Timer | undefined;
   #attackLoggedAtMs = Number.NEGATIVE_INFINITY;
@@ -124,6 +126,36 @@ export class RespServer {
 
   /** Opens all configured listeners. Rejects with a `ListenError`. */
   async listen(): Promise<void> {
+    await this.#openListeners();
+    this.#connectionDeps.scheduler.heartbeat();
+    this.#sweepTimer = this.#system.timers.every(sweepPeriodMs, () => this.#sweep());
+  }
+
+  /**
+   * Closes the listeners, so that new connections are refused, or opens them again. Calls take effect
+   * in order. Rejects with a `ListenError` if a port has been taken meanwhile.
+   */
+  setAccepting(isAccepting: boolean): Promise<void> {
+    const change = this.#lastChange.then(async () => {
+      const isListening = this.#listeners.length > 0;
+      if (this.#closing !== undefined || isAccepting === isListening) return;
+      if (!isAccepting) return this.#closeListeners();
+      await this.#openListeners().catch((error: unknown) => {
+        this.#closeListeners();
+        throw error;
+      });
+      if (this.#closing !== undefined) this.#closeListeners();
+    });
+    this.#lastChange = change.catch(noop);
+    return change;
+  }
+
+  #closeListeners(): void {
+    this.#tlsListeners.length = 0;
+    for (const listener of this.#listeners.splice(0)) void listener.close();
+  }
+
+  async #openListeners(): Promise<void> {
     const { secondary, unixSocket } = this.#options;
     const events: ListenerEvents = {
       // Node.js would replace 0 with its default.
@@ -141,8 +173,6 @@ export class RespServer {
     if (unixSocket !== undefined) {
       this.#listeners.push(await listenOnUnixSocket(unixSocket.path, unixSocket.mode, events));
     }
-    this.#connectionDeps.scheduler.heartbeat();
-    this.#sweepTimer = this.#system.timers.every(sweepPeriodMs, () => this.#sweep());
   }
 
   /** Returns the plain port, or else the TLS port, or else 0. */
@@ -181,7 +211,7 @@ export class RespServer {
   }
 
   async #close(): Promise<void> {
-    const listenersClosed = this.#listeners.map((listener) => listener.close());
+    const listenersClosed = this.#listeners.splice(0).map((listener) => listener.close());
     for (const connection of this.#connections) connection.kill('after-replies');
     if (this.#connections.size > 0) await this.#drain(this.#options.closeMs ?? defaultCloseMs);
     for (const connection of this.#connections) connection.kill('now');

@@ -167,7 +167,8 @@ export async function launch(
   };
   /** Directs Sentinel clients and load balancers to the node, once it accepts connections. */
   const announceNode = async (): Promise<void> => {
-    if (node !== undefined) await sentinel?.serve(node);
+    if (node !== undefined && sentinelServer !== undefined)
+      await sentinel?.serve(node, sentinelServer);
     monitoring.setNode(node);
   };
   const closeServers = async (): Promise<void> => {

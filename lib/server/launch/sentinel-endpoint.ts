@@ -3,19 +3,23 @@
  * port, it outlives a node that restarts to join another ring.
  */
 
-import type { System } from '../../base/runtime/interfaces.ts';
+import type { Log, System } from '../../base/runtime/interfaces.ts';
 import { PubSub } from '../../cluster/pubsub/pubsub.ts';
 import type { ConnectionsDeps } from '../../commands/core/deps.ts';
 import { aclCatalogue } from '../../commands/dispatch/catalogue.ts';
 import { createSentinelDispatcher } from '../../commands/dispatch/sentinel-dispatcher.ts';
 import { SwitchingDispatch } from '../../commands/dispatch/switching-dispatch.ts';
 import { createEventPublisher } from '../../commands/sentinel/sentinel-events.ts';
-import { UserRegistry } from '../../commands/session/users.ts';
+import { defaultUserName, User, UserRegistry } from '../../commands/session/users.ts';
 import type { Settings } from '../../commands/settings/settings.ts';
 import { ClientRegistry } from '../clients/client-registry.ts';
 import { type Config, ConfigError } from '../config/config.ts';
 import { hasSentinelPort } from '../config/sentinel-directives.ts';
 import type { Node } from '../node/node.ts';
+
+interface SentinelListener {
+  setAccepting(isAccepting: boolean): Promise<void>;
+}
 
 /** Directives that do not carry over from the data port. */
 const fixedSettings: ReadonlyMap<string, string> = new Map([
@@ -33,6 +37,9 @@ export class SentinelEndpoint {
   readonly users: UserRegistry;
   readonly #connections: ConnectionsDeps;
   readonly #publish: ReturnType<typeof createEventPublisher>;
+  readonly #log: Log;
+  #isUseful = true;
+  #listenError = '';
 
   /** Returns undefined if no Sentinel port is configured. */
   static create(
@@ -51,7 +58,8 @@ export class SentinelEndpoint {
   private constructor(config: Config, system: System, dataUsers: UserRegistry) {
     const { registry } = this;
     this.settings = sentinelSettings(config, dataUsers);
-    this.users = new UserRegistry(this.settings, system, aclCatalogue);
+    this.users = new SentinelUsers(this.settings, system, dataUsers);
+    this.#log = system.log;
     this.#connections = {
       clients: registry,
       traffic: registry,
@@ -62,19 +70,56 @@ export class SentinelEndpoint {
   }
 
   /** Enters the node in the election and answers from it. The data port must be listening. */
-  async serve({ election, commandDeps }: Node): Promise<void> {
+  async serve({ election, commandDeps }: Node, server: SentinelListener): Promise<void> {
     const dispatch = createSentinelDispatcher(commandDeps, this.settings, this.#connections);
     await this.dispatch.switchTo(Promise.resolve({ dispatch }));
-    let hadMembers = false;
     election?.onUpdate((view) => {
       this.#publish(view);
-      // A node that is cut off or has left has no events to report, so its subscribers must move.
-      const hasMembers = view.members.some(({ isAvailable }) => isAvailable);
-      if (hadMembers && !hasMembers)
-        for (const client of this.registry.all()) client.kill('after-replies');
-      hadMembers = hasMembers;
+      this.#setUseful(
+        server,
+        view.members.some(({ isAvailable }) => isAvailable),
+      );
     });
     await election?.start();
+  }
+
+  /**
+   * A node that is cut off or has left can name no master. Many clients believe the first Sentinel that
+   * accepts their connection, so such a node refuses them, and makes its subscribers move too.
+   */
+  #setUseful(server: SentinelListener, isUseful: boolean): void {
+    if (isUseful === this.#isUseful) return;
+    this.#isUseful = isUseful;
+    if (!isUseful) for (const client of this.registry.all()) client.kill('after-replies');
+    server.setAccepting(isUseful).catch(({ message }: Error) => {
+      // The next update tries again.
+      this.#isUseful = false;
+      if (message !== this.#listenError)
+        this.#log.warning('could not reopen the Sentinel port', { error: message });
+      this.#listenError = message;
+    });
+  }
+}
+
+/**
+ * Also admits the data port's named users, because many clients send the same credentials to both
+ * ports. The Sentinel commands treat them all alike, whatever their rules.
+ */
+class SentinelUsers extends UserRegistry {
+  readonly #dataUsers: UserRegistry;
+
+  constructor(settings: Settings, system: System, dataUsers: UserRegistry) {
+    super(settings, system, aclCatalogue);
+    this.#dataUsers = dataUsers;
+  }
+
+  override authenticate(name: string, password: Buffer): User | undefined {
+    if (name === defaultUserName) return super.authenticate(name, password);
+    const known = this.#dataUsers.authenticate(name, password);
+    // A user without a password must not get around `sentinel-requirepass`.
+    if (known === undefined || (known.isPasswordless && !this.default.isPasswordless))
+      return undefined;
+    return new User(name, this.default.rights, this.catalogue);
   }
 }
 
