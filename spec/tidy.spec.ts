@@ -28,6 +28,7 @@ const allowedPackages: readonly (readonly [place: string, names: readonly string
   ['storage/engine/level/level-view.ts', ['classic-level']],
   ['storage/engine/level/disk-files.ts', ['node:fs', 'node:fs/promises', 'node:path', 'node:util']],
   ['cluster/transport/tls-session.ts', ['node:stream', 'node:tls']],
+  ['cluster/transport/tls-trial.ts', ['node:stream', 'node:tls']],
   ['cluster/transport/tls-sockets.ts', ['node:tls']],
   ['base/runtime/shared-reads.ts', ['node:net']],
   ['base/runtime/socket-writes.ts', ['node:fs', 'node:net']],

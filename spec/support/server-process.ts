@@ -317,8 +317,10 @@ const probes: { readonly [tool: string]: readonly [string, ...string[]] } = {
   ...Object.fromEntries(
     Object.entries(references).map(([name, path]) => [name, [path, '--version']]),
   ),
+  seaweedfs: [join(root, '.references/seaweedfs/bin/weed'), 'version'],
   'redis-benchmark': ['redis-benchmark', '--version'],
   'python3-redis': ['/usr/bin/python3', '-c', 'import redis'],
+  'php-redis': ['php', '-r', 'require "Predis/Autoloader.php"; new Redis();'],
   ip: ['ip', '-V'],
   openssl: ['openssl', 'version'],
   promtool: ['promtool', '--version'],

@@ -73,6 +73,7 @@ describe('the examples in conf/', () => {
     for (const name of ['redynamo', 'redis-server']) {
       chmodSync(conf(name, '#!/bin/sh\necho "$(basename "$0")|$PWD|$*"\n'), 0o755);
     }
+    chmodSync(conf('id', '#!/bin/sh\necho 1000\n'), 0o755);
     const env = { ...process.env, PATH: `${dir}:${process.env['PATH']}` };
     const run = (...args: readonly string[]): string =>
       execFileSync('sh', [join(root, 'conf', 'entrypoint.sh'), ...args], { cwd: dir, env })
@@ -85,6 +86,28 @@ describe('the examples in conf/', () => {
     expect(run('redis-server', here)).to.equal(`redis-server|${dir}/data|${here}`);
     expect(run('sh', '-c', 'redis-server --port 7')).to.equal(`redis-server|${dir}|--port 7`);
   });
+
+  for (const [owner, user] of [
+    ['999:999', '999:999'],
+    ['0:0', '1000:1000'],
+  ] as const) {
+    it(`entrypoint.sh drops from root to ${user} if the volume belongs to ${owner}`, () => {
+      const dir = createTempDirectory();
+      mkdirSync(join(dir, 'data'));
+      const programs = { id: 'echo 0', stat: `echo ${owner}`, find: 'echo $*', setpriv: 'echo $*' };
+      for (const [name, body] of Object.entries(programs))
+        writeFileSync(join(dir, name), `#!/bin/sh\n${body}\n`, { mode: 0o755 });
+      const env = { ...process.env, PATH: `${dir}:${process.env['PATH']}` };
+      const script = join(root, 'conf', 'entrypoint.sh');
+      const output = execFileSync('sh', [script, 'redis-server'], { cwd: dir, env });
+      const [uid, gid] = user.split(':');
+      expect(`${output}`.split('\n')).to.deep.equal([
+        `-H data -xdev ! -uid ${uid} -exec chown -h ${user} {} +`,
+        `--reuid ${uid} --regid ${gid} --clear-groups sh ${script} redis-server`,
+        '',
+      ]);
+    });
+  }
 
   it('redynamo.service lets the server write its configuration, socket and pidfile', () => {
     const unit = example('redynamo.service');

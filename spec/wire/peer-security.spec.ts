@@ -103,6 +103,11 @@ describeIfInstalled('openssl', 'changing the security of a running ring', () => 
       );
       await until('all links use TLS', async () => (await plaintextLinks()).join() === '0,0,0');
       await setEverywhere('tls-cluster', 'yes');
+      const issuer = issueCertificate(first);
+      const withoutRoot = ['tls-ca-cert-file', issuer.cert, ...identity(issueCertificate(issuer))];
+      expect(await setOnFirst(...withoutRoot)).to.include('must contain the root CA');
+      const inOneStep = ['tls-ca-cert-file', second.cert, ...identity(issueCertificate(second))];
+      expect(await setOnFirst(...inOneStep)).to.include('first allow both the old and the new');
       await setEverywhere('tls-ca-cert-file', both);
       expect(await setOnFirst('tls-ca-cert-file', second.cert)).to.include('no CA in');
       await setEverywhere(...identity(issueCertificate(second)));

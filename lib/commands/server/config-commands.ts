@@ -7,7 +7,7 @@ import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { globMatches } from '../../base/glob.ts';
 import { decodeLossless, encodeLossless } from '../../base/lossless-utf8.ts';
-import type { MaybePromise } from '../../base/maybe-promise.ts';
+import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
 import { MapReply, ok, type Reply } from '../../redis/resp/reply.ts';
 import type { Command, CommandContext } from '../core/command.ts';
 import type { UserUpdate } from '../core/deps.ts';
@@ -23,7 +23,8 @@ function get({ deps }: CommandContext, args: readonly Buffer[]): Reply {
   return new MapReply(named.map(([name, value]) => [name, encodeLossless(value)]));
 }
 
-function set({ deps, session }: CommandContext, args: readonly Buffer[]): MaybePromise<Reply> {
+function set(call: CommandContext, args: readonly Buffer[]): MaybePromise<Reply> {
+  const { deps, session } = call;
   if (args.length % 2 !== 0) throw new RedisError(syntaxError);
   const pairs: (readonly [string, string])[] = [];
   for (let at = 2; at + 1 < args.length; at += 2) {
@@ -37,6 +38,13 @@ function set({ deps, session }: CommandContext, args: readonly Buffer[]): MaybeP
         "can't set protected config",
     );
   }
+  return andThen(deps.settings.tryOut?.(pairs), () => apply(call, pairs));
+}
+
+function apply(
+  { deps, session }: CommandContext,
+  pairs: readonly (readonly [string, string])[],
+): MaybePromise<Reply> {
   const { ringUsers } = deps.cluster;
   if (ringUsers === undefined || !pairs.some(([name]) => name === 'requirepass')) {
     deps.settings.set(pairs);

@@ -10,6 +10,11 @@ export interface Settings {
   all(): readonly (readonly [string, string])[];
   /** Applies all pairs or none. Throws a RedisError with the same text as Redis. */
   set(pairs: readonly (readonly [string, string])[]): void;
+  /**
+   * Runs the checks that are too slow for `set`, such as a TLS handshake, and fails as `set` does.
+   * Returns undefined if the directives have none.
+   */
+  tryOut?(pairs: readonly (readonly [string, string])[]): Promise<void> | undefined;
   onChange(name: string, listener: () => void): void;
   /**
    * Writes the current settings to the configuration file, with a `user` line for each of `users`.

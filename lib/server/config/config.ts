@@ -8,6 +8,7 @@
 
 import { splitAscii } from '../../base/ascii.ts';
 import { RedisError } from '../../base/errors.ts';
+import { noop } from '../../base/maybe-promise.ts';
 import { directives } from './directives.ts';
 import {
   encodingDirectives,
@@ -62,6 +63,9 @@ export class ConfigError extends Error {
  */
 export type ConfigValidator = (text: (name: string) => string) => string | undefined;
 
+/** Like a validator, for a check that takes time. It runs only if the validators accept the values. */
+export type ConfigTrial = (text: (name: string) => string) => Promise<string | undefined>;
+
 /** Holds the value of every directive and notifies listeners when CONFIG SET changes one. */
 export class Config {
   readonly #values = new Map<string, string>(allDirectives.map((row) => [row.name, row.default]));
@@ -71,6 +75,7 @@ export class Config {
   /** The configured values of the directives that `override` has replaced. */
   readonly #overridden = new Map<string, string>();
   readonly #listeners = new Map<string, (() => void)[]>();
+  readonly #trials: { readonly names: readonly string[]; readonly trial: ConfigTrial }[] = [];
   readonly #validators = new Map<string, ConfigValidator[]>();
   /**
    * The startup values of the directives that come from environment variables and value files.
@@ -153,8 +158,11 @@ export class Config {
     const value = row.parse(args) ?? row.parse(args.flatMap((text) => text && splitAscii(text)));
     if (value === undefined) {
       const reason = describeExpectedValue(row, args);
-      // Do not echo values that may contain passwords, including `user` lines.
-      const isSecret = row.lines || /(pass|auth|secret)$/.test(row.name);
+      // Do not echo values that may contain passwords, including `user` lines and URLs.
+      const isSecret =
+        row.lines ||
+        /(pass|auth|secret)$/.test(row.name) ||
+        args.some((arg) => arg.includes('://'));
       const got = isSecret ? '' : `, got '${args.join(' ')}'`;
       throw new ConfigError(`bad value for '${row.name}': ${reason}${got}`);
     }
@@ -169,8 +177,37 @@ export class Config {
     this.#overridden.delete(row.name);
   }
 
+  /** Registers a trial that CONFIG SET awaits before changing any of these directives. */
+  addTrial(names: readonly string[], trial: ConfigTrial): void {
+    this.#trials.push({ names, trial });
+  }
+
+  /** See `Settings.tryOut`. */
+  tryOut(pairs: readonly (readonly [string, string])[]): Promise<void> | undefined {
+    const names = pairs.map(([given]) => findDirective(given)?.name ?? '');
+    const trials = this.#trials.flatMap(({ trial, names: watched }) => {
+      const name = names.find((one) => watched.includes(one));
+      return name === undefined ? [] : [{ name, trial }];
+    });
+    if (trials.length === 0) return undefined;
+    const next = this.#validate(pairs);
+    const runs = trials.map(async ({ name, trial }) => {
+      const rejection = await trial((directive) => next.get(directive) ?? this.text(directive));
+      if (rejection !== undefined) throw setFailure(name, rejection);
+    });
+    return Promise.all(runs).then(noop);
+  }
+
   /** Implements CONFIG SET. Applies all pairs or none, and uses Redis' error messages. */
   set(pairs: readonly (readonly [string, string])[]): void {
+    const next = this.#validate(pairs);
+    for (const [name, value] of next) this.#values.set(name, value);
+    for (const name of next.keys())
+      for (const listener of this.#listeners.get(name) ?? []) listener();
+  }
+
+  /** Returns the new values by directive. */
+  #validate(pairs: readonly (readonly [string, string])[]): ReadonlyMap<string, string> {
     const next = new Map<string, string>();
     for (const [given, text] of pairs) {
       const row = findDirective(given);
@@ -195,9 +232,7 @@ export class Config {
         if (rejection !== undefined) throw setFailure(name, rejection);
       }
     }
-    for (const [name, value] of next) this.#values.set(name, value);
-    for (const name of next.keys())
-      for (const listener of this.#listeners.get(name) ?? []) listener();
+    return next;
   }
 
   /**

@@ -29,6 +29,12 @@ export function isCertificate(bytes: Buffer): boolean {
   }
 }
 
+/** OpenSSL accepts a chain only if it ends at a self-signed certificate, or at one marked as trusted. */
+export function isTrustAnchor(pem: Buffer): boolean {
+  const { issuer, subject } = new X509Certificate(pem);
+  return issuer === subject || pem.includes('BEGIN TRUSTED');
+}
+
 /**
  * A directory of CA certificates. As in Redis, only hashed names are trusted, and entries that are
  * not readable certificates are skipped. A directory that has certificates but no hashed names,

@@ -11,9 +11,11 @@ import {
   type SecureVersion,
 } from 'node:tls';
 import { encodeLossless } from '../../base/lossless-utf8.ts';
+import type { Timers } from '../../base/runtime/interfaces.ts';
+import { missingRootHint, tryClientHandshake } from '../../cluster/transport/tls-trial.ts';
 import type { TlsOptions } from '../clients/listeners.ts';
 import { type Config, ConfigError } from './config.ts';
-import { CaDirectory, isCertificate, parseBundle } from './tls-authorities.ts';
+import { CaDirectory, isCertificate, isTrustAnchor, parseBundle } from './tls-authorities.ts';
 import { tlsHandshakeDirectives } from './tls-directives.ts';
 
 export type TlsSettings = Pick<Config, 'baseDirectory' | 'text'>;
@@ -22,7 +24,11 @@ export type TlsSettings = Pick<Config, 'baseDirectory' | 'text'>;
  * Makes CONFIG SET validate changes to the TLS handshake directives, and calls `onChange` after
  * each change.
  */
-export function watchTlsConfig(config: Config, onChange: () => void): void {
+export function watchTlsConfig(config: Config, timers: Timers, onChange: () => void): void {
+  config.addTrial(
+    tlsHandshakeDirectives.map(({ name }) => name),
+    (text) => tryClientSettings({ text, baseDirectory: config.baseDirectory }, timers),
+  );
   for (const { name } of tlsHandshakeDirectives) {
     config.addValidator(name, (text) => {
       try {
@@ -34,6 +40,16 @@ export function watchTlsConfig(config: Config, onChange: () => void): void {
     });
     config.onChange(name, onChange);
   }
+}
+
+/** Returns why no client could connect, if that is the case. The trial client has no certificate. */
+async function tryClientSettings(config: TlsSettings, timers: Timers): Promise<string | undefined> {
+  const options = loadTlsOptions(config);
+  const authorities = [options.ca ?? []].flat().map((pem) => Buffer.from(pem));
+  if (options.requestCert && authorities.length > 0 && !authorities.some(isTrustAnchor))
+    return `no client certificate could be verified: ${missingRootHint}`;
+  const failure = await tryClientHandshake(options, timers);
+  return failure && `a trial handshake failed: ${failure}`;
 }
 
 /**

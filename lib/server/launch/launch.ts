@@ -94,6 +94,7 @@ export async function launch(
   const monitoring = new Monitoring({ config, users, system, version });
 
   const peers = new PeerNetwork(config, system, monitoring);
+  await peers.checkTls();
   const dispatch = new SwitchingDispatch();
   const listenOptions = buildListenOptions(config, monitoring);
   const port = listenOptions.port || listenOptions.tls?.port || 0;
@@ -115,7 +116,7 @@ export async function launch(
       sentinelOptions,
     );
   if (listenOptions.tls ?? listenOptions.secondary?.tls ?? sentinelOptions.tls) {
-    watchTlsConfig(config, () => {
+    watchTlsConfig(config, system.timers, () => {
       server.renewTls();
       sentinelServer?.renewTls();
     });

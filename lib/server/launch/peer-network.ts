@@ -5,7 +5,8 @@ import { validSecrets } from '../../cluster/transport/peer-security.ts';
 import { PeerTransport } from '../../cluster/transport/peer-transport.ts';
 import type { Sockets } from '../../cluster/transport/sockets.ts';
 import { type PeerTls, withTls } from '../../cluster/transport/tls-sockets.ts';
-import type { Config } from '../config/config.ts';
+import { tryPeerHandshake } from '../../cluster/transport/tls-trial.ts';
+import { type Config, ConfigError } from '../config/config.ts';
 import { loadPeerTls } from '../config/peer-tls.ts';
 import { tlsHandshakeDirectives } from '../config/tls-directives.ts';
 import { peerSecurityOf, peerTransportOptions } from '../node/peer-options.ts';
@@ -32,10 +33,18 @@ export class PeerNetwork {
       config.addValidator(name, (text) => this.#validateSecrets(text));
       config.onChange(name, () => this.#renewLinks());
     }
-    for (const name of ['tls-cluster', ...tlsHandshakeDirectives.map((row) => row.name)]) {
+    const tlsNames = ['tls-cluster', ...tlsHandshakeDirectives.map((row) => row.name)];
+    config.addTrial(tlsNames, () => this.#tryTls(this.#validatedTls));
+    for (const name of tlsNames) {
       config.addValidator(name, (text) => this.#validateTls(text));
       config.onChange(name, () => this.#useTls(this.#validatedTls));
     }
+  }
+
+  /** Rejects with a `ConfigError` if no peer with the same TLS settings could connect. */
+  async checkTls(): Promise<void> {
+    const problem = await this.#tryTls(this.#tls);
+    if (problem !== undefined) throw new ConfigError(problem);
   }
 
   /** Later changes apply to this transport instead of the previous one. */
@@ -65,6 +74,24 @@ export class PeerNetwork {
     const proposed = validSecrets(peerSecurityOf({ text }), { isLoopback: true });
     if (!this.#hasLinks() || proposed.some((secret) => current.includes(secret))) return undefined;
     return disconnectionError('set peer-alternate-secret to the new secret');
+  }
+
+  /** The peers are assumed to have this node's current settings until they get the new ones. */
+  async #tryTls(next: PeerTls | undefined): Promise<string | undefined> {
+    if (next === undefined) return undefined;
+    const { timers } = this.#system;
+    const failure = await tryPeerHandshake(next, next, timers);
+    if (failure !== undefined) return `a trial handshake for tls-cluster failed: ${failure}`;
+    const current = this.#tls;
+    if (!next.isRequired || current?.isRequired !== true || !this.#hasLinks()) return undefined;
+    const mismatch =
+      (await tryPeerHandshake(next, current, timers)) ??
+      (await tryPeerHandshake(current, next, timers));
+    return (
+      mismatch &&
+      `a trial handshake with the current settings failed: ${mismatch}; ` +
+        disconnectionError('allow both the old and the new CA, protocol or cipher')
+    );
   }
 
   #validateTls(text: Values): string | undefined {
