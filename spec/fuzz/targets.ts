@@ -11,6 +11,7 @@ import { memberTargets } from './member-targets.ts';
 import { participantTargets } from './participant-targets.ts';
 import { peerTargets } from './peer-targets.ts';
 import { pipelineTargets } from './pipeline-targets.ts';
+import { snapshotTargets } from './snapshot-targets.ts';
 import { streamElementTargets } from './stream-targets.ts';
 import type { FuzzTarget } from './target.ts';
 import { usageTargets } from './usage-targets.ts';
@@ -25,6 +26,7 @@ export const targets: readonly FuzzTarget[] = [
   ...participantTargets,
   ...indexTargets,
   ...usageTargets,
+  ...snapshotTargets,
   ...streamElementTargets,
   ...userTargets,
   ...waitTargets,

@@ -144,6 +144,16 @@ class CombinationRun {
       // Otherwise the next writes find the collections unloaded, and their indexes behind.
       if (random.chance(0.8) || round === rounds[this.#size] - 1) await this.#verify();
     }
+    if (random.chance(0.5)) await this.#restoreBackup();
+  }
+
+  async #restoreBackup(): Promise<void> {
+    await this.#passNearDeadlines();
+    const [saved, loaded] = await this.#send([['SAVE'], ['DYN.LOAD', 'RDB', 'FLUSH']]);
+    expectReply(['SAVE'], saved, anyReply);
+    expectReply(['DYN.LOAD'], loaded, this.#model.size);
+    this.#count('backups');
+    await this.#verify();
   }
 
   async #write(count: number): Promise<void> {

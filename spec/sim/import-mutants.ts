@@ -119,4 +119,16 @@ export const importMutants: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'import-asks-one-master',
+    why: 'a migration between two other shards of the source goes unnoticed',
+    spec: 'spec/server/live-import/source-shards.spec.ts',
+    edits: [
+      {
+        file: 'lib/server/live-import/source-cluster.ts',
+        find: '!views.every(isSteady)',
+        replace: 'views.length < 0',
+      },
+    ],
+  },
 ];

@@ -21,6 +21,7 @@ import { pipelineMutants } from './pipeline-mutants.ts';
 import { securityMutants } from './security-mutants.ts';
 import { sentinelMutants } from './sentinel-mutants.ts';
 import { sloppyMutants } from './sloppy-mutants.ts';
+import { snapshotMutants } from './snapshot-mutants.ts';
 import { transactionMutants } from './transaction-mutants.ts';
 
 export const mutantRuns = 1000;
@@ -552,6 +553,7 @@ export const mutants: readonly Mutant[] = [
   ...detectorMutants,
   ...expiryMutants,
   ...importMutants,
+  ...snapshotMutants,
   ...orderedMutants,
   ...fencingMutants,
   ...costMutants,

@@ -16,6 +16,7 @@ import { Session } from '../../lib/commands/session/session.ts';
 import type { Reply } from '../../lib/redis/resp/reply.ts';
 import { ClientRegistry } from '../../lib/server/clients/client-registry.ts';
 import { Config } from '../../lib/server/config/config.ts';
+import { ScratchNodes } from '../../lib/server/launch/scratch-nodes.ts';
 import { createNode, type Node } from '../../lib/server/node/node.ts';
 import type { InlineLimits } from '../../lib/storage/engine/inline/conversion.ts';
 import { InlineEngine } from '../../lib/storage/engine/inline/inline-engine.ts';
@@ -64,6 +65,7 @@ export interface MachineOptions {
   /** See `NodeDeps`. */
   readonly bulkLimits?: BulkLimits | undefined;
   readonly reapGraceMs?: number | undefined;
+  readonly snapshotPartBytes?: number | undefined;
   /** If set, small collections are stored inline, so the disk no longer has a row per record. */
   readonly inlineLimits?: InlineLimits | undefined;
   /** The server that REPLICAOF connects to. */
@@ -150,7 +152,18 @@ export class SimMachine {
       config.applyDirective(name, value.split(' '));
     this.pubsub = new PubSub();
     this.transport = transport(system, config.text('cluster-name'));
+    const scratchNodes = new ScratchNodes(config, {
+      directory: '',
+      system,
+      version: 'sim',
+      processInfo: createProcessDeps().process,
+      createStorage: () => new SimStorage(system.timers, this.#time.stream(`scratch ${this.host}`)),
+      listDirectory: async () => [],
+      removeDirectory: async () => {},
+    });
     return createNode(config, {
+      startSnapshotNode: (options) => scratchNodes.startSnapshotNode(options),
+      snapshotPartBytes: this.#options.snapshotPartBytes,
       ...deps,
       storage: inlineLimits ? new InlineEngine(this.disk, system, inlineLimits) : this.disk,
       transport: this.transport,

@@ -77,6 +77,7 @@ export class SimRedis {
         for (const { args } of requests.take(bytes)) {
           const [name, option, from] = args.map(String);
           if (option === 'capa') output += '+OK\r\n';
+          if (option === 'version' || name === 'CLUSTER') output += '-ERR not supported\r\n';
           if (name === 'INFO') output += this.#info();
           if (name !== 'PSYNC') continue;
           const isPartial = Number(from) > this.#backlogStart;

@@ -20,7 +20,10 @@ import { Trace } from './trace.ts';
 import { VirtualTime } from './virtual-time.ts';
 
 export interface SimRingOptions
-  extends Pick<MachineOptions, 'bulkLimits' | 'inlineLimits' | 'reapGraceMs'> {
+  extends Pick<
+    MachineOptions,
+    'bulkLimits' | 'inlineLimits' | 'reapGraceMs' | 'snapshotPartBytes'
+  > {
   /** Moves even small collections to pages, of a different size on each node. */
   readonly hasTinyPages?: boolean;
   /** Number of initial members. A single node is started without seeds. */
@@ -355,6 +358,7 @@ export class SimRing {
       inlineLimits: this.#options.inlineLimits,
       bulkLimits: this.#options.bulkLimits,
       reapGraceMs: this.#options.reapGraceMs,
+      snapshotPartBytes: this.#options.snapshotPartBytes,
       indexLimits: this.#options.hasTinyPages
         ? tinyIndexLimits(this.time.stream(`pages ${host}`))
         : undefined,

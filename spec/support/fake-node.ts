@@ -314,6 +314,11 @@ export class FakeNode {
       disk: {
         files,
         saves: new SaveManager(files, system),
+        takeSnapshot: async () => ({
+          pieces: (readLive) => readLive(0),
+          caveat: undefined,
+          release: noop,
+        }),
         transfers: new ValueTransfers(system, '0'.repeat(40)),
         sync: async () => true,
         libraryNames: { atStart: [], save: noop },

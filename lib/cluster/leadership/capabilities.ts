@@ -28,7 +28,7 @@ const baselineBits = 29;
 /** The features added since then, in the order of their bits. Append only, up to 31 bits in all. */
 const capabilityNames = [
   // Separate recovery of proposals, chained requests, relayed pop acknowledgements, key times,
-  // synced commits and pings on demand.
+  // synced commits, pings on demand and ring snapshots.
   'version-0.4',
 ] as const;
 export type Capability = (typeof capabilityNames)[number];

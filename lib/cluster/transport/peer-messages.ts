@@ -205,6 +205,8 @@ export const peerMessages = {
   slowLog: background(112, 'member'),
   /** Reports the sender's memory pressure, and accesses to keys that the receiver owns. */
   keyUsage: background(113, 'member'),
+  /** A step in taking or reading a snapshot of the ring (snapshot-messages.ts). */
+  snapshot: background(114, 'member'),
 } as const;
 
 export type PeerMessageName = keyof typeof peerMessages;

@@ -20,6 +20,7 @@ import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import type { KeyPlacement } from '../../model/ring/key-placement.ts';
 import type { TransferPlan } from '../../model/ring/layout-changes.ts';
 import type { SlotMap } from '../../model/ring/slot-map.ts';
+import type { DumpedKey } from '../../redis/rdb/dump-file.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import type { KeyWaits } from '../../replication/blocking/key-waits.ts';
 import type { MemoryLimit } from '../../replication/eviction/memory-limit.ts';
@@ -190,6 +191,25 @@ export interface ConnectionsDeps {
   readonly pubsub: PubSub;
 }
 
+/** A part of a value in the RDB encoding. */
+export interface DumpPiece {
+  /** Undefined if the piece continues the previous one. */
+  readonly begins: Omit<DumpedKey, 'dump'> | undefined;
+  readonly bytes: Buffer;
+}
+
+/** Reads the keys of all slots from `fromSlot` on from the running ring. */
+export type LiveKeys = (fromSlot: number) => AsyncIterable<DumpPiece>;
+
+/** The keys of the whole ring at one instant. */
+export interface DumpSnapshot {
+  /** Yields all keys, once. Those that the snapshot cannot supply come from `readLive`. */
+  pieces(readLive: LiveKeys): AsyncIterable<DumpPiece>;
+  /** Why the keys are not of one instant after all. It is final when `pieces` has ended. */
+  readonly caveat: string | undefined;
+  release(): void;
+}
+
 /** The files that commands keep in the data directory. */
 export interface DiskDeps {
   /** Files in the data directory, used for full dumps. */
@@ -200,6 +220,7 @@ export interface DiskDeps {
   /** Syncs all earlier writes to disk. Resolves with false if that fails. */
   sync(): PromiseLike<boolean>;
   readonly saves: SaveManager;
+  takeSnapshot(): Promise<DumpSnapshot>;
   readonly transfers: ValueTransfers;
   readonly libraryNames: LibraryNameStore;
 }
@@ -255,6 +276,8 @@ export interface ImportRequest {
   /** If both are empty, `masteruser` and `masterauth` apply. */
   readonly user: string;
   readonly password: string;
+  /** The words of a `KeySelection` as a JSON array. Undefined if every key is imported. */
+  readonly selection?: string | undefined;
 }
 
 /**

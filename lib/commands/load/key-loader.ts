@@ -147,6 +147,12 @@ export class KeyLoader {
       this.#ignored.add(part.ignored);
       return undefined;
     }
+    if ('caveat' in part) {
+      deps.system.log.warning(`${this.#options.name} read a dump that is not a snapshot`, {
+        reason: part.caveat,
+      });
+      return undefined;
+    }
     if ('piece' in part) return this.#addPiece(part);
     if (hasExpired(deps, part.expireAtMs)) this.#skipped.expired += 1;
     else if ('dump' in part) return this.#addKey(part);

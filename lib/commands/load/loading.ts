@@ -13,6 +13,7 @@ import { LoadError, readSource, type SourcePart } from '../replay/source-reader.
 import { flushDataset } from './dataset.ts';
 import { EvictionWatch } from './eviction-watch.ts';
 import { checkDump, KeyLoader } from './key-loader.ts';
+import { KeySelection, selectionSyntax } from './key-selection.ts';
 import { type SourceChoice, selectSource } from './source-selection.ts';
 import { takeUpload } from './uploads.ts';
 
@@ -22,13 +23,16 @@ interface LoadOptions {
   readonly flushes: boolean;
   readonly skipsUnsupported: boolean;
   readonly mayEvict: boolean;
+  readonly selection: KeySelection;
 }
 
 function readOptions(args: readonly Buffer[]): LoadOptions {
   const options = new OptionReader(args, 1);
   let choice: LoadOptions['choice'] = 'newest';
   let [replaces, flushes, skipsUnsupported, mayEvict] = [false, false, false, false];
+  const selection = new KeySelection();
   while (!options.done) {
+    if (selection.takeOption(options)) continue;
     if (options.take('replace')) replaces = true;
     else if (options.take('flush')) flushes = true;
     else if (options.take('skipunsupported')) skipsUnsupported = true;
@@ -40,7 +44,7 @@ function readOptions(args: readonly Buffer[]): LoadOptions {
     else if (options.take('file')) choice = { path: options.value().toString() };
     else options.reject();
   }
-  return { choice, replaces, flushes, skipsUnsupported, mayEvict };
+  return { choice, replaces, flushes, skipsUnsupported, mayEvict, selection };
 }
 
 /** Returns the number of keys stored. */
@@ -83,7 +87,8 @@ async function loadSource(
   const progress = { totalKeys: 0, processedKeys: 0 };
   if (deps.imports !== undefined) deps.imports.fileProgress = progress;
   deps.system.log.notice('DYN.LOAD started', { files: source.paths });
-  const loadParts = async (parts: () => AsyncIterable<SourcePart>): Promise<number> => {
+  const loadParts = async (allParts: () => AsyncIterable<SourcePart>): Promise<number> => {
+    const parts = (): AsyncIterable<SourcePart> => options.selection.filter(allParts());
     const summary = await checkDump(call, parts());
     if (summary === 'needs replay') return replayAof(call, aof, source, loadParts);
     if (summary.unsupported !== undefined && !options.skipsUnsupported)
@@ -112,7 +117,7 @@ export const loadCommand: Command = {
   arity: -1,
   flags: ['write', 'denyoom', 'admin', 'noscript', 'no_multi'],
   summary: 'Import a Redis dump or append-only file',
-  syntax: '[RDB | AOF | FILE path | UPLOAD] [REPLACE] [FLUSH] [SKIPUNSUPPORTED] [EVICT]',
+  syntax: `[RDB | AOF | FILE path | UPLOAD] [REPLACE] [FLUSH] [SKIPUNSUPPORTED] [EVICT] ${selectionSyntax} [SLOTS first last [SLOTS first last ...]]`,
   handler: load,
 };
 

@@ -107,6 +107,7 @@ class Replay {
   }
 
   async #applyPreamble(part: DumpPart): Promise<void> {
+    if ('caveat' in part) return;
     if ('ignored' in part) this.ignored.add(part.ignored);
     else if ('library' in part)
       await this.#send(0, buildRequest('function', 'restore', part.library), part);

@@ -3,7 +3,7 @@ import type { DirectoryEntry } from '../../storage/engine/level/disk-files.ts';
 import type { Command } from '../core/command.ts';
 import type { Dispatch } from '../core/dispatch.ts';
 
-/** The subdirectory of `dir` that holds the scratch node. */
+/** The subdirectory of `dir` that holds the scratch node of a replay. */
 export const scratchDirectory = 'dyn-load.tmp';
 
 /** An empty, temporary node that no client or peer can reach. */

@@ -51,7 +51,10 @@ export function supersedes(a: ImportRecord, b: ImportRecord): boolean {
 }
 
 /** The options of DYN.REPLICAOF. Only the importing node stores them. */
-export type ImportOptions = Omit<ImportRequest, 'host' | 'port'>;
+export interface ImportOptions extends Omit<ImportRequest, 'host' | 'port'> {
+  /** Set once the source has turned out to be a node of a cluster. */
+  readonly isCluster?: boolean;
+}
 
 export const defaultOptions: ImportOptions = {
   mayFlush: false,
@@ -137,9 +140,15 @@ export function encodeImportState(state: SavedImport | ImportMessage): Buffer {
 
 export function decodeSavedImport(bytes: Buffer): SavedImport {
   const found = parse(bytes);
+  const { ring, options } = conform(found, { ring: '', options: defaultOptions });
+  const newer = optional((found as { options: object }).options, {
+    selection: '',
+    isCluster: false,
+  });
   return {
-    ...conform(found, { ring: '', record: noImport, options: defaultOptions }),
+    ring,
     record: recordIn(found),
+    options: { ...options, ...newer },
     ...optional(found, { checkpoint: { replicationId: '', offset: 0, db: 0 } }),
   };
 }

@@ -5,6 +5,7 @@ import { decodeLossless } from '../../base/lossless-utf8.ts';
 import { ok, SimpleString } from '../../redis/resp/reply.ts';
 import type { Command, Handler } from '../core/command.ts';
 import type { EndMode } from '../core/deps.ts';
+import { KeySelection, selectionSyntax } from '../load/key-selection.ts';
 import { argument, isKeyword, OptionReader, parseIntegerInRange } from '../protocol/arguments.ts';
 import { defaultOptions, type ImportOptions } from './import-state.ts';
 
@@ -38,6 +39,7 @@ function readEndMode(args: readonly Buffer[]): EndMode {
 function readOptions(args: readonly Buffer[]): ImportOptions {
   const reader = new OptionReader(args, 3);
   const options = { ...defaultOptions };
+  const selection = new KeySelection();
   while (!reader.done) {
     if (reader.take('flush')) options.mayFlush = true;
     else if (reader.take('tls')) options.usesTls = true;
@@ -45,9 +47,10 @@ function readOptions(args: readonly Buffer[]): ImportOptions {
     else if (reader.take('auth2')) {
       options.user = decodeLossless(reader.value());
       options.password = decodeLossless(reader.value());
-    } else reader.reject();
+    } else if (!selection.takeOption(reader) || selection.hasSlots) reader.reject();
   }
-  return options;
+  const { words } = selection;
+  return words.length === 0 ? options : { ...options, selection: JSON.stringify(words) };
 }
 
 const common: Omit<Command, 'name' | 'since'> = {
@@ -69,7 +72,6 @@ export const replicaOfCommands: readonly Command[] = [
     since: '0.3.0',
     arity: -3,
     summary: 'Make the ring follow a Redis server, or stop following it, with options',
-    syntax:
-      'host port [FLUSH] [TLS] [AUTH password | AUTH2 username password] [SOURCESTOPPED | FORCE]',
+    syntax: `host port [FLUSH] [TLS] [AUTH password | AUTH2 username password] ${selectionSyntax} [SOURCESTOPPED | FORCE]`,
   },
 ];

@@ -77,7 +77,7 @@ async function sync(call: CommandContext): Promise<Reply> {
   try {
     for await (const chunk of backupChunks(
       call,
-      random.bytes(dumpIdBytes).toString('hex'),
+      { id: random.bytes(dumpIdBytes).toString('hex') },
       scope,
     )) {
       // Until the header is sent, a failure is an error reply and redis-cli leaves its file alone.

@@ -16,6 +16,7 @@ import { Deferred } from '../../base/maybe-promise.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
 import { queryOtherMembers } from '../connection/ring-clients.ts';
 import type { Command, CommandContext } from '../core/command.ts';
+import type { CommandDeps } from '../core/deps.ts';
 import { argument, parseClampedInteger, parseIntegerInRange } from '../protocol/arguments.ts';
 
 /** Polling backs off exponentially, because an owner may be down for a long time. */
@@ -50,6 +51,19 @@ function wait(call: CommandContext, args: readonly Buffer[]): Promise<Reply> {
 
 const syncLocally = ['waitaof', '1', '0', '0'].map((word) => Buffer.from(word));
 
+/** Syncs this node's disk and those of the members that are up. Returns false if any of them fails. */
+export async function syncAllMembers(deps: CommandDeps): Promise<boolean> {
+  const [isSynced, answers] = await Promise.all([
+    deps.disk.sync(),
+    deps.cluster.isMultiNode ? queryOtherMembers(deps, syncLocally) : [],
+  ]);
+  return isSynced && answers.every(confirmsSync);
+}
+
+function confirmsSync([reply]: readonly Reply[]): boolean {
+  return Array.isArray(reply) && reply[0] === 1;
+}
+
 /** Any member that does not confirm its sync is assumed to hold one of the copies. */
 async function countSyncedCopies(call: CommandContext): Promise<number> {
   const { coordinator, deps, session } = call;
@@ -61,7 +75,7 @@ async function countSyncedCopies(call: CommandContext): Promise<number> {
     isAlone ? [] : queryOtherMembers(deps, syncLocally),
   ]);
   const down = isAlone ? 0 : deps.cluster.ring().members.length - 1 - answers.length;
-  const failed = answers.filter(([reply]) => !Array.isArray(reply) || reply[0] !== 1).length;
+  const failed = answers.filter((answer) => !confirmsSync(answer)).length;
   return Math.max(0, Math.min(copies, n - down) - failed - (isSynced ? 0 : 1));
 }
 

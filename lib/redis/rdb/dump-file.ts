@@ -64,6 +64,9 @@ const codes = {
 /** Name of the first AUX field in files written by this server. */
 const ownAuxField = 'redynamo';
 
+/** Name of the AUX field, after the last key, that says why the file is not a snapshot. */
+const caveatAuxField = 'redynamo-caveat';
+
 export interface DumpedKey {
   readonly db: number;
   readonly key: Buffer;
@@ -87,7 +90,9 @@ export type DumpPart =
   /** A function library, as a FUNCTION DUMP payload. */
   | { readonly library: Buffer }
   /** Describes data that is not a key and is not loaded. */
-  | { readonly ignored: string };
+  | { readonly ignored: string }
+  /** Says why the file is consistent only key by key. */
+  | { readonly caveat: string };
 
 /** Encodes an RDB file incrementally. */
 export class DumpFileWriter {
@@ -132,6 +137,12 @@ export class DumpFileWriter {
 
   continueKey(bytes: Buffer): Buffer {
     return this.#addToChecksum(bytes);
+  }
+
+  /** Records why the keys were not all read at one instant. Redis ignores it. */
+  caveat(text: string): Buffer {
+    const writer = new RdbWriter().byte(codes.aux).string(Buffer.from(caveatAuxField));
+    return this.#addToChecksum(writer.string(Buffer.from(text)).finish());
   }
 
   end(): Buffer {
@@ -206,6 +217,10 @@ function readPart(reader: RdbReader, next: KeyContext, rdbVersion: number): Step
   switch (code) {
     case codes.end:
       return { next: undefined };
+    case codes.aux: {
+      const [name, value] = [reader.text(), reader.string()];
+      return name === caveatAuxField ? { next, part: { caveat: value.toString() } } : { next };
+    }
     case codes.database:
       return { next: { db: reader.length(), expireAtMs: 0 } };
     case codes.expiryMs:
@@ -252,9 +267,8 @@ function skipSlotImport(reader: RdbReader): void {
   for (let bounds = 2 * reader.count(); bounds > 0; bounds -= 1) reader.length();
 }
 
-/** Opcodes that are skipped: AUX fields, and sizing and eviction hints that only Redis uses. */
+/** Opcodes that are skipped: sizing and eviction hints that only Redis uses. */
 const skippers: { readonly [code: number]: (reader: RdbReader) => void } = {
-  [codes.aux]: (reader) => void [reader.string(), reader.string()],
   [codes.sizes]: (reader) => void [reader.length(), reader.length()],
   [codes.slotInfo]: (reader) => void [reader.length(), reader.length(), reader.length()],
   [codes.idleTime]: (reader) => void reader.longLength(),

@@ -76,6 +76,11 @@ export class Acceptor {
     this.#dropSuperseded();
   }
 
+  /** True if this node has accepted a proposal whose records it has not stored yet. */
+  get hasUnappliedProposals(): boolean {
+    return this.held.values().some(({ applied }) => applied?.pending !== false);
+  }
+
   /** `ageMs` is an upper bound on the time since the message was sent. */
   handle(
     { settled, request }: OrderedMessage,

@@ -10,6 +10,7 @@
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { Execution } from './execute/execution.ts';
 import type { BatchLoad } from './load/batch-load.ts';
+import { WriteGate } from './lock/write-gate.ts';
 import type { CommitMode, Driver } from './modes/commit-mode.ts';
 import type { CommitModes, CommitModesDeps } from './modes/commit-modes.ts';
 import { chooseMode, createModes } from './modes/commit-modes.ts';
@@ -20,6 +21,7 @@ import type { RequestListener, Submitter, WriteRequest } from './requests/write-
 type Stage = 'admit' | 'route' | 'lock' | 'claim' | 'load' | 'execute' | 'finish';
 
 export class WritePipeline implements Driver, RequestListener, Submitter {
+  readonly gate = new WriteGate();
   readonly #deps: CommitModesDeps;
   readonly #modes: CommitModes;
 
@@ -59,7 +61,7 @@ export class WritePipeline implements Driver, RequestListener, Submitter {
     // Get exclusive access to the keys. Requests that wait for the same lock form a batch. Nothing
     // can interleave with a request that executes at once, so it needs no lock.
     if (batch === undefined) {
-      const plainWrite = mode.executeUnlocked(request);
+      const plainWrite = this.gate.isClosed ? undefined : mode.executeUnlocked(request);
       if (plainWrite !== undefined && this.#commit(mode, plainWrite)) return;
       load = mode.loadUnlocked(request);
       if (load === undefined) {
@@ -137,7 +139,7 @@ export class WritePipeline implements Driver, RequestListener, Submitter {
   }
 
   onLocked(batch: Batch): void {
-    this.#drive('claim', batch.first, batch);
+    if (!this.gate.holds(batch, this)) this.#drive('claim', batch.first, batch);
   }
 
   onClaimed(batch: Batch): void {

@@ -4,8 +4,8 @@ import { RedisError } from '../../base/errors.ts';
 import { type System, waitAtMost } from '../../base/runtime/interfaces.ts';
 import { Worker } from '../../base/runtime/worker.ts';
 import type { Settings } from '../../commands/settings/settings.ts';
-import { msToSeconds } from '../../storage/dumps/saves.ts';
-import type { BackupDirectory, BackupSource } from './backup-directory.ts';
+import { consistencyOf, type DumpConsistency, msToSeconds } from '../../storage/dumps/saves.ts';
+import type { BackupSeries, BackupSource } from './backup-series.ts';
 
 const checkPeriodMs = 250;
 /** The delay after a failure, and the time that a starting node has to become ready. */
@@ -16,7 +16,7 @@ const maxStopMs = 1000;
 export interface BackupScheduleDeps {
   readonly system: System;
   readonly settings: Settings;
-  readonly directory: BackupDirectory;
+  readonly series: BackupSeries;
   isReady(): boolean;
 }
 
@@ -27,6 +27,7 @@ export class BackupSchedule {
   #awaitsReadinessUntilMs = 0;
   #failedAtMs: number | undefined;
   #failures = 0;
+  #consistency: DumpConsistency = 'unknown';
 
   constructor(deps: BackupScheduleDeps) {
     this.#deps = deps;
@@ -34,19 +35,20 @@ export class BackupSchedule {
 
   /** The wall-clock time of the last good backup, or 0 if there is none. */
   get lastAtMs(): number {
-    return this.#deps.directory.lastAtMs ?? 0;
+    return this.#deps.series.lastAtMs ?? 0;
   }
 
   get fields(): readonly (readonly [name: string, value: string | number])[] {
-    const { system, settings, directory } = this.#deps;
+    const { system, settings, series } = this.#deps;
     const ageMs = Math.max(0, system.clock.wallMs() - this.lastAtMs);
     return [
       ['backup_interval_seconds', settings.number('backup-interval')],
       ['backup_in_progress', this.#worker?.isRunning ? 1 : 0],
       ['backup_last_status', this.#failedAtMs === undefined ? 'ok' : 'err'],
+      ['backup_last_consistency', this.#consistency],
       ['backup_last_success_time', msToSeconds(this.lastAtMs)],
-      ['backup_age_seconds', directory.lastAtMs === undefined ? -1 : msToSeconds(ageMs)],
-      ['backup_last_size_bytes', directory.lastBytes],
+      ['backup_age_seconds', series.lastAtMs === undefined ? -1 : msToSeconds(ageMs)],
+      ['backup_last_size_bytes', series.lastBytes],
       ['backup_failures', this.#failures],
     ];
   }
@@ -74,7 +76,7 @@ export class BackupSchedule {
   }
 
   #isDue(): boolean {
-    const { system, settings, directory, isReady } = this.#deps;
+    const { system, settings, series, isReady } = this.#deps;
     const nowMs = system.clock.monotonicMs();
     if (nowMs < this.#awaitsReadinessUntilMs && !isReady()) return false;
     this.#awaitsReadinessUntilMs = 0;
@@ -82,19 +84,23 @@ export class BackupSchedule {
     if (this.#failedAtMs !== undefined)
       return nowMs - this.#failedAtMs >= Math.min(intervalMs, retryMs);
     // A backup dated in the future, by a clock that was wrong, must not suspend the schedule.
-    const { lastAtMs } = directory;
+    const { lastAtMs } = series;
     return lastAtMs === undefined || Math.abs(system.clock.wallMs() - lastAtMs) >= intervalMs;
   }
 
   async #run(source: BackupSource): Promise<void> {
-    const { system, settings, directory } = this.#deps;
+    const { system, settings, series } = this.#deps;
     try {
-      const file = await directory.write(
-        (id) => this.#untilStopped(source(id)),
-        settings.number('backup-keep'),
+      const { name: file, caveat } = await series.write(
+        (draft) => this.#untilStopped(source(draft)),
+        {
+          keep: settings.number('backup-keep'),
+          isCompressed: settings.text('backup-compression') === 'gzip',
+        },
       );
+      this.#consistency = consistencyOf(caveat);
       this.#failedAtMs = undefined;
-      system.log.notice('wrote a scheduled backup', { file, bytes: directory.lastBytes });
+      system.log.notice('wrote a scheduled backup', { file, bytes: series.lastBytes });
     } catch (error) {
       this.#failedAtMs = system.clock.monotonicMs();
       this.#failures += 1;

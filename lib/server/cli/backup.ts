@@ -1,80 +1,69 @@
 /**
- * `redynamo backup`: downloads a dump of the whole ring. The file is replaced only after the whole
- * dump has been parsed, its checksum verified and its contents synced.
+ * `redynamo backup`: downloads a dump of the whole ring. It takes its place only after the whole dump
+ * has been parsed, its checksum verified and its contents stored durably.
  */
 
-import { randomBytes } from 'node:crypto';
-import { realpathSync, rmSync, statSync } from 'node:fs';
-import { basename, dirname, join, resolve } from 'node:path';
 import { CodecError } from '../../base/byte-reader.ts';
 import { StoreError } from '../../base/errors.ts';
 import { countOf, formatHumanSize } from '../../base/units.ts';
 import { DumpFileReader, type DumpPart, defaultSplitBytes } from '../../redis/rdb/dump-file.ts';
-import { writeDumpFile } from '../../storage/dumps/dump-io.ts';
-import { DiskFiles } from '../../storage/engine/level/disk-files.ts';
+import { gzipSuffix } from '../backup/backup-store.ts';
+import { gzip } from '../launch/gzip.ts';
 import { adoptSocket } from '../launch/source-socket.ts';
 import { SourceError, SourceLink } from '../live-import/source-link.ts';
+import { type BackupFlags, openDestination } from './backup-destinations.ts';
 import type { Connection } from './connection.ts';
 import { ToolError } from './errors.ts';
+import { parseCount } from './options.ts';
 import type { Tool, ToolCommand, ToolResult } from './tool.ts';
 
 export const backupCommand: ToolCommand = (program, action) => {
   program
     .command('backup')
-    .argument('<file>', 'RDB file to write on this machine')
+    .argument('<file|url>', 'RDB file on this machine, s3://bucket/key or s3://bucket/prefix/')
     .description('download the data of the whole ring as an RDB file')
+    .option('--gzip', 'compress the backup (default: if its name ends in .gz)')
+    .option('--keep <count>', 'then delete all but this many backups under the prefix', parseCount)
     .action(action(backup, { replyTimeout: 120 }));
 };
 
-async function backup(tool: Tool, file: string): Promise<ToolResult> {
-  const { path, exists } = inspectTarget(file);
+async function backup(tool: Tool, target: string, flags: BackupFlags): Promise<ToolResult> {
+  const destination = await openDestination(tool, target, flags);
+  const { exists, path, shown } = destination;
   const connection = await tool.connectToRing();
-  if (exists) await tool.terminal.confirm(`Replace ${file}?`);
-  tool.unfinished = `${file} was not ${exists ? 'changed' : 'written'}`;
+  if (exists) await tool.terminal.confirm(`Replace ${shown}?`);
+  tool.unfinished = `${shown} was not ${exists ? 'changed' : 'written'}`;
   const expectedKeys = await estimateKeys(connection);
-  const link = await requestDump(connection, tool.replyTimeoutMs);
-  const files = new DiskFiles(dirname(path));
-  const temporary = `.redynamo-${randomBytes(8).toString('hex')}.tmp`;
-  tool.onEnd(() => rmSync(join(dirname(path), temporary), { force: true }));
   const progress = tool.terminal.progress('Backing up', 'keys');
   let keys = 0;
-  try {
-    const chunks = verified(link.readSnapshot(), (count) => {
-      keys += count;
-      progress.update(keys, expectedKeys);
-    });
-    const bytes = await writeDumpFile(files, temporary, chunks);
-    await files.rename(temporary, basename(path));
-    return {
-      json: { file: path, keys, bytes },
-      lines: [`Saved ${countOf(keys, 'key')} (${formatHumanSize(bytes)}) to ${file}.`],
-    };
-  } catch (error) {
-    const isRemote = error instanceof SourceError || error instanceof CodecError;
-    if (!isRemote && !(error instanceof StoreError)) throw error;
-    const what = isRemote
-      ? `${connection.address} sent no complete dump`
-      : 'cannot write the backup';
-    throw new ToolError(`${what}: ${error.message}; ${tool.unfinished}`);
-  }
+  let caveat: string | undefined;
+  const dump = verified(download(connection, tool.replyTimeoutMs), (parts) => {
+    for (const part of parts) {
+      if ('caveat' in part) ({ caveat } = part);
+      else if ('piece' in part ? part.isLast : 'key' in part) keys += 1;
+    }
+    progress.update(keys, expectedKeys);
+  });
+  const bytes = await destination
+    .write(flags.gzip || path.endsWith(gzipSuffix) ? gzip(dump) : dump)
+    .catch((error: unknown) => explainFailure(error, connection, tool.unfinished));
+  tool.unfinished = `${shown} was written`;
+  const deleted = await destination.prune();
+  const lines = [`Saved ${countOf(keys, 'key')} (${formatHumanSize(bytes)}) to ${shown}.`];
+  if (caveat !== undefined)
+    lines.push(`Warning: it is not a snapshot, but consistent only key by key: ${caveat}.`);
+  if (deleted.length > 0) lines.push(`Deleted ${countOf(deleted.length, 'older backup')}.`);
+  return {
+    json: { file: path, keys, bytes, caveat, ...(flags.keep !== undefined && { deleted }) },
+    lines,
+  };
 }
 
-/** Follows a symbolic link, and rejects a target that a rename would destroy. */
-function inspectTarget(file: string): { readonly path: string; readonly exists: boolean } {
-  if (file === '-' || file === '') {
-    throw new ToolError(
-      'expected a file name; for standard output, use redis-cli --rdb -',
-      'usage',
-    );
-  }
-  const found = statSync(file, { throwIfNoEntry: false });
-  if (found?.isFile()) return { path: realpathSync(file), exists: true };
-  if (found !== undefined || file.endsWith('/'))
-    throw new ToolError(`${file} is not a regular file`);
-  if (statSync(dirname(file), { throwIfNoEntry: false }) === undefined) {
-    throw new ToolError(`the directory ${dirname(file)} does not exist`);
-  }
-  return { path: resolve(file), exists: false };
+function explainFailure(error: unknown, { address }: Connection, consequence: string): never {
+  const isRemote = error instanceof SourceError || error instanceof CodecError;
+  if (!isRemote && !(error instanceof StoreError)) throw error;
+  const what = isRemote ? `${address} sent no complete dump` : 'cannot write the backup';
+  throw new ToolError(`${what}: ${error.message}; ${consequence}`);
 }
 
 /** Returns undefined in cluster mode, where a node counts only its own slots. */
@@ -84,24 +73,23 @@ async function estimateKeys(connection: Connection): Promise<number | undefined>
   return databases.reduce((sum, line) => sum + Number(/keys=(\d+)/.exec(line)?.[1] ?? 0), 0);
 }
 
-async function requestDump(connection: Connection, timeoutMs: number): Promise<SourceLink> {
+/** The ring takes its snapshot only when the destination asks for the first chunk. */
+async function* download(connection: Connection, timeoutMs: number): AsyncGenerator<Buffer> {
   await connection.call('REPLCONF', 'capa', 'eof', 'rdb-only', '1');
   const socket = adoptSocket(connection.takeSocket());
   socket.write(Buffer.from('SYNC\r\n'));
-  return new SourceLink(socket, timeoutMs);
+  yield* new SourceLink(socket, timeoutMs).readSnapshot();
 }
 
 /** Passes the chunks through, and throws a `CodecError` unless they form a valid dump. */
 async function* verified(
   chunks: AsyncIterable<Buffer>,
-  onKeys: (count: number) => void,
+  onParts: (parts: Iterable<DumpPart>) => void,
 ): AsyncGenerator<Buffer> {
   const reader = new DumpFileReader(defaultSplitBytes);
-  const count = (parts: Iterable<DumpPart>): void =>
-    onKeys([...parts].filter((part) => ('piece' in part ? part.isLast : 'key' in part)).length);
   for await (const chunk of chunks) {
-    count(reader.take(chunk));
+    onParts(reader.take(chunk));
     yield chunk;
   }
-  count(reader.finish());
+  onParts(reader.finish());
 }

@@ -54,7 +54,7 @@ export function resolveEndpoint(flags: EndpointFlags, fallbackPassword?: string)
 
 /** True if the text starts with a URL scheme, and is therefore not a file name. */
 export function isUrl(text: string): boolean {
-  return /^\s*[a-z][a-z+]*:\/\//i.test(text);
+  return /^\s*[a-z][a-z\d+]*:\/\//i.test(text);
 }
 
 /**

@@ -27,7 +27,7 @@ export interface ReaderOptions {
   readonly hasExpireTime: boolean;
   /** True if both servers count a stream's added and deleted entries, as Redis does since 7.0. */
   readonly hasStreamCounters: boolean;
-  /** True if the database has hashes with expiring fields. */
+  /** True if the server has HPEXPIRETIME. */
   readonly hasFieldExpiry: boolean;
 }
 
@@ -150,26 +150,24 @@ export class FingerprintReader {
         count,
       );
       cursor = next.toString();
+      const expiries = command === 'HSCAN' ? await this.#fieldExpiries(key, page) : [];
       let bytes = 0;
       for (let at = 0; at < page.length; at += width) {
         const hash = newHash();
-        bytes += digestItems(hash, page.slice(at, at + width));
+        const expiry = Math.min(Math.max(0, expiries[at / width] ?? 0), maxExpiryMs);
+        bytes += digestItems(hash, [...page.slice(at, at + width), expiry]);
         sum += BigInt(`0x${hash.digest('hex')}`);
-      }
-      if (command === 'HSCAN' && this.#options.hasFieldExpiry && page.length > 0) {
-        const fields = page.filter((_, at) => at % 2 === 0);
-        const times = await this.#call<number[]>(
-          'HPEXPIRETIME',
-          key,
-          'FIELDS',
-          fields.length,
-          ...fields,
-        );
-        for (const atMs of times) sum += BigInt(Math.max(0, atMs));
       }
       return { bytes, isLast: cursor === '0' };
     });
     return { value: sum.toString(32) };
+  }
+
+  /** `page` alternates between fields and values. */
+  async #fieldExpiries(key: Buffer, page: readonly Buffer[]): Promise<readonly number[]> {
+    if (!this.#options.hasFieldExpiry || page.length === 0) return [];
+    const fields = page.filter((_, at) => at % 2 === 0);
+    return this.#call('HPEXPIRETIME', key, 'FIELDS', fields.length, ...fields);
   }
 
   /** Leaves out idle times and `entries-read`, which differ even between Redis and its replicas. */

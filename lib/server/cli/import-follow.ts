@@ -21,9 +21,9 @@ export async function follow(
   tool: Tool,
   ring: Connection,
   source: Endpoint,
-  flushes: boolean,
+  options: readonly string[],
 ): Promise<ToolResult> {
-  await ring.call('DYN.REPLICAOF', source.host, source.port, ...optionsFor(source, flushes));
+  await ring.call('DYN.REPLICAOF', source.host, source.port, ...withAccess(source, options));
   tool.unfinished = 'the import continues; end it with REPLICAOF NO ONE';
   const info = await waitUntilCaughtUp(tool, ring);
   const address = formatEndpoint(source);
@@ -51,8 +51,11 @@ function describeSize(info: ReadonlyMap<string, string>): string {
   return `${size}, ${Math.ceil((100 * projectedBytes) / maxmemory)}% of its maxmemory`;
 }
 
-function optionsFor({ user, password, tls }: Endpoint, flushes: boolean): readonly Argument[] {
-  const options = [...(flushes ? ['FLUSH'] : []), ...(tls ? ['TLS'] : [])];
+function withAccess(
+  { user, password, tls }: Endpoint,
+  others: readonly string[],
+): readonly Argument[] {
+  const options = [...others, ...(tls ? ['TLS'] : [])];
   if (user !== undefined) options.push('AUTH2', user, password ?? '');
   else if (password !== undefined) options.push('AUTH', password);
   return options.map(encodeLossless);

@@ -1,6 +1,8 @@
 /** Parses the tool's command line, runs one command and reports its result. */
 
 import { Command, CommanderError } from 'commander';
+import { withoutPrefix } from '../../base/error-codes.ts';
+import { S3Error } from '../launch/s3-store.ts';
 import { toolCommands } from './commands.ts';
 import { exitCodes, type Outcome, ToolError } from './errors.ts';
 import { addGlobalOptions, type Environment, type GlobalFlags } from './options.ts';
@@ -47,7 +49,7 @@ export async function runTool(args: readonly string[], host: ToolHost): Promise<
         terminal.printResult(result.json, result.lines);
         outcome = result.outcome ?? 'ok';
       } finally {
-        tool.end();
+        await tool.end();
       }
     };
   for (const addCommand of toolCommands) addCommand(program, action);
@@ -80,6 +82,10 @@ function cutOff(
 
 function toToolError(error: unknown): ToolError {
   if (error instanceof ToolError) return error;
+  if (error instanceof S3Error) {
+    const outcome = error.isConnectionFailure ? 'connection' : 'failed';
+    return new ToolError(withoutPrefix(error.message), outcome);
+  }
   if (error instanceof CommanderError) return new ToolError(usageMessage(error), 'usage');
   if (error instanceof Error && 'syscall' in error) return new ToolError(error.message);
   throw error;

@@ -24,6 +24,9 @@ export type MakeAction = <Args extends unknown[]>(
 /** Adds a command to the program. */
 export type ToolCommand = (program: Command, action: MakeAction) => void;
 
+/** A cleanup may have to wait for a server that no longer answers. */
+const maxCleanupMs = 5000;
+
 /** The services and resources of one running command. */
 export class Tool {
   readonly terminal: Terminal;
@@ -34,7 +37,7 @@ export class Tool {
   /** Added to the message if the command times out or is interrupted. */
   unfinished = '';
   readonly #ended = new AbortController();
-  readonly #cleanups: (() => void)[] = [];
+  readonly #cleanups: (() => unknown)[] = [];
 
   constructor(terminal: Terminal, flags: GlobalFlags, env: Environment) {
     this.terminal = terminal;
@@ -68,14 +71,16 @@ export class Tool {
     return sleep(ms, undefined, { signal: this.#ended.signal });
   }
 
-  /** Runs a synchronous cleanup after success, failure, a timeout or a signal. */
-  onEnd(cleanup: () => void): void {
+  /** Runs a cleanup after success, failure, a timeout or a signal. It may return a promise. */
+  onEnd(cleanup: () => unknown): void {
     if (this.#ended.signal.aborted) cleanup();
     else this.#cleanups.push(cleanup);
   }
 
-  end(): void {
+  async end(): Promise<void> {
     this.#ended.abort();
-    for (const cleanup of this.#cleanups.splice(0).reverse()) cleanup();
+    const cleanups = this.#cleanups.splice(0).reverse();
+    const finished = Promise.allSettled(cleanups.map((cleanup) => cleanup()));
+    await Promise.race([finished, sleep(maxCleanupMs, undefined, { ref: false })]);
   }
 }

@@ -5,6 +5,7 @@
 
 import { InvalidArgumentError } from 'commander';
 import { countOf } from '../../base/units.ts';
+import type { KeySelection } from '../../commands/load/key-selection.ts';
 import { Comparison, type IgnorableKind, ignorableKinds } from './comparison.ts';
 import type { Connection } from './connection.ts';
 import { ServerError, ToolError } from './errors.ts';
@@ -17,22 +18,30 @@ import {
   type SourceFlags,
 } from './options.ts';
 import { fetchReport } from './ring-client.ts';
+import { addSelectionOptions, resolveSelection, type SelectionFlags, Source } from './source.ts';
 import type { Tool, ToolCommand, ToolResult } from './tool.ts';
 import { VerifyReport } from './verify-report.ts';
 
-interface VerifyFlags extends SourceFlags {
-  readonly db?: number;
+interface VerifyFlags extends SourceFlags, SelectionFlags {
   readonly settle: number;
   readonly maxDifferences: number;
   readonly ignore?: readonly IgnorableKind[];
 }
 
+interface Shard {
+  readonly server: Connection;
+  readonly selection: KeySelection;
+  readonly reader: FingerprintReader;
+}
+
 interface Verification {
   readonly tool: Tool;
   readonly flags: VerifyFlags;
-  readonly source: Connection;
+  readonly selection: KeySelection;
+  /** The source, or each master of its cluster. */
+  readonly shards: readonly Shard[];
   readonly ring: Connection;
-  readonly isLegacySource: boolean;
+  readonly ringReader: FingerprintReader;
   readonly isClusterMode: boolean;
   readonly report: VerifyReport;
 }
@@ -54,12 +63,11 @@ export const verifyCommand: ToolCommand = (program, action) => {
       '<url>',
       'redis[s]://[[user]:password@]host[:port] (default password: $REDISCLI_SOURCE_AUTH)',
     )
-    .option('-n, --db <number>', 'compare only this database', parseCount)
     .option('--settle <seconds>', 'recheck differences for this long', parseSeconds, 5)
     .option('--max-differences <count>', 'stop after this many; 0 for no limit', parseCount, 100)
     .option('--ignore <kinds>', `any of ${ignorableKinds.join(',')}`, parseIgnored);
   // The ring loads a large collection from disk before it returns the first page.
-  addSourceOptions(command).action(action(verify, { replyTimeout: 60 }));
+  addSourceOptions(addSelectionOptions(command)).action(action(verify, { replyTimeout: 60 }));
 };
 
 function parseIgnored(text: string, earlier: IgnorableKind[] = []): IgnorableKind[] {
@@ -73,6 +81,7 @@ function parseIgnored(text: string, earlier: IgnorableKind[] = []): IgnorableKin
 
 async function verify(tool: Tool, url: string, flags: VerifyFlags): Promise<ToolResult> {
   const endpoint = resolveSource(url, flags, tool.env);
+  const selection = resolveSelection(flags);
   const ring = await tool.connectToRing();
   const source = await tool.connect(endpoint);
   const [sourceInfo, ringInfo] = await Promise.all([source.info('server'), ring.info('server')]);
@@ -83,17 +92,50 @@ async function verify(tool: Tool, url: string, flags: VerifyFlags): Promise<Tool
     throw new ToolError("a ring with 'cluster-enabled yes' cannot be the source");
   }
   const isLegacySource = Number.parseInt(sourceInfo.get('redis_version') ?? '', 10) < 7;
+  const readerOf = async (server: Connection): Promise<FingerprintReader> =>
+    new FingerprintReader(server, {
+      hasExpireTime: server === ring || !isLegacySource,
+      hasStreamCounters: !isLegacySource,
+      hasFieldExpiry: await hasFieldExpiry(server),
+    });
+  const isCluster = (sourceInfo.get('redis_mode') ?? sourceInfo.get('server_mode')) === 'cluster';
+  const layout = await Source.open(tool, endpoint, selection, isCluster);
+  const shards = await Promise.all(
+    layout.shards.map(async (shard) => {
+      const server = shard.endpoint === endpoint ? source : await tool.connect(shard.endpoint);
+      return { server, selection: shard.selection, reader: await readerOf(server) };
+    }),
+  );
   const isClusterMode = ringInfo.get('redis_mode') === 'cluster';
   const report = new VerifyReport(flags.maxDifferences);
-  const databases = flags.db === undefined ? await listDatabases([source, ring]) : [flags.db];
-  const verification = { tool, flags, source, ring, isLegacySource, isClusterMode, report };
+  const servers = [ring, ...shards.map(({ server }) => server)];
+  const databases =
+    selection.databases?.toSorted((a, b) => a - b) ?? (await listDatabases(servers));
+  const ringReader = await readerOf(ring);
+  const verification = { tool, flags, selection, shards, ring, ringReader, isClusterMode, report };
   const compared: number[] = [];
-  for (const db of databases) {
-    if (report.isFull) break;
-    await verifyDatabase(verification, db);
-    compared.push(db);
+  try {
+    for (const db of databases) {
+      if (report.isFull) break;
+      await verifyDatabase(verification, db);
+      compared.push(db);
+    }
+  } finally {
+    // A migration also explains an error such as MOVED.
+    await layout.requireSameSlots();
   }
   return report.toResult(compared);
+}
+
+/** Fields can get an expiry during the comparison, so it does not matter whether any has one now. */
+async function hasFieldExpiry(server: Connection): Promise<boolean> {
+  try {
+    await server.call('HPEXPIRETIME');
+    return true;
+  } catch (error) {
+    if (!(error instanceof ServerError)) throw error;
+    return error.reply.startsWith('ERR wrong number of arguments');
+  }
 }
 
 /** Always includes database 0, of which a node in cluster mode counts only a part. */
@@ -106,55 +148,63 @@ async function listDatabases(servers: readonly Connection[]): Promise<number[]> 
 }
 
 async function verifyDatabase(verification: Verification, db: number): Promise<void> {
-  const { tool, flags, source, ring, report, isLegacySource } = verification;
-  if (db !== 0) await Promise.all([select(source, db), select(ring, db)]);
-  const statistics = (await source.info('keyspace')).get(`db${db}`) ?? '';
-  const hasFieldExpiry = /(subexpiry|volatile_items)=[1-9]/.test(statistics);
-  const total = Number(/keys=(\d+)/.exec(statistics)?.[1] ?? 0);
-  const hasStreamCounters = !isLegacySource;
+  const { tool, flags, selection, shards, ring, ringReader, report } = verification;
+  const servers = shards.map(({ server }) => server);
+  const ringDb = selection.targetOf(db) ?? db;
+  // The databases are in ascending order, so a server that has only database 0 gets no SELECT.
+  if (db !== 0) await Promise.all(servers.map((server) => select(server, db)));
+  if (db !== 0 || ringDb !== 0) await select(ring, ringDb);
+  const counts = await Promise.all(servers.map((server) => countKeys(server, db)));
+  const total = counts.reduce((sum, count) => sum + count);
+  const shardOf = (key: Buffer): Shard =>
+    shards.find((shard) => shard.selection.isInSlots(key)) as Shard;
   let progress = tool.terminal.progress(`Comparing db${db}`, 'keys');
   let done = 0;
   const comparison = new Comparison({
-    source: new FingerprintReader(source, {
-      hasExpireTime: !isLegacySource,
-      hasStreamCounters,
-      hasFieldExpiry,
-    }),
-    ring: new FingerprintReader(ring, {
-      hasExpireTime: true,
-      hasStreamCounters,
-      hasFieldExpiry: false,
-    }),
+    source: { read: (key) => shardOf(key).reader.read(key) },
+    ring: ringReader,
     settleMs: flags.settle * 1000,
     ignored: flags.ignore ?? [],
     nowMs: () => performance.now(),
     pause: async (ms, suspects) => {
       progress.update(done, total, `rechecking ${countOf(suspects, 'key')}`);
-      await Promise.all([tool.sleep(ms), waitForReplicas(tool, source)]);
+      await Promise.all([
+        tool.sleep(ms),
+        ...servers.map((server) => waitForReplicas(tool, server)),
+      ]);
     },
     report: (finding) => report.add(db, finding),
   });
 
-  for await (const keys of scan(source)) {
-    await comparison.check(keys);
-    report.sourceKeys += keys.length;
-    done += keys.length;
-    progress.update(done, total);
-    if (report.isFull) return;
+  for (const shard of shards) {
+    for await (const page of scan(shard.server)) {
+      const keys = page.filter((key) => shard.selection.includes(key));
+      await comparison.check(keys);
+      report.sourceKeys += keys.length;
+      done += page.length;
+      progress.update(done, total);
+      if (report.isFull) return;
+    }
   }
 
   progress = tool.terminal.progress(`Looking for extra keys in db${db}`, 'keys');
   done = 0;
-  for await (const keys of scanRing(verification, db)) {
-    const exists = await Promise.all(keys.map((key) => source.call('EXISTS', key)));
+  for await (const page of scanRing(verification, ringDb)) {
+    const keys = page.filter((key) => selection.includes(key));
+    const exists = await Promise.all(keys.map((key) => shardOf(key).server.call('EXISTS', key)));
     await comparison.check(keys.filter((_, at) => exists[at] === 0));
     report.ringKeys += keys.length;
-    done += keys.length;
+    done += page.length;
     progress.update(done, total);
     if (report.isFull) return;
   }
   await comparison.settle();
   progress.update(done, done);
+}
+
+async function countKeys(server: Connection, db: number): Promise<number> {
+  const statistics = (await server.info('keyspace')).get(`db${db}`) ?? '';
+  return Number(/keys=(\d+)/.exec(statistics)?.[1] ?? 0);
 }
 
 async function select(server: Connection, db: number): Promise<void> {

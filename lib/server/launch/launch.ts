@@ -18,6 +18,7 @@ import { aclCatalogue } from '../../commands/dispatch/catalogue.ts';
 import { releaseClients, SwitchingDispatch } from '../../commands/dispatch/switching-dispatch.ts';
 import { UserRegistry } from '../../commands/session/users.ts';
 import { InlineEngine } from '../../storage/engine/inline/inline-engine.ts';
+import { listDirectory, removeDirectory } from '../../storage/engine/level/disk-files.ts';
 import { LevelStorage } from '../../storage/engine/level/level-storage.ts';
 import { BufferedStorage } from '../../storage/engine/log/buffered-storage.ts';
 import { ClientRegistry } from '../clients/client-registry.ts';
@@ -32,7 +33,7 @@ import {
 import { loadSourceTlsOptions, loadTlsOptions, watchTlsConfig } from '../config/tls-options.ts';
 import { openAclFile } from '../config/users-file.ts';
 import type { Node } from '../node/node.ts';
-import { openBackupLocation } from './backup-location.ts';
+import { openBackupTarget } from './backup-target.ts';
 import { Monitoring } from './monitoring.ts';
 import { PeerNetwork } from './peer-network.ts';
 import { ScratchNodes } from './scratch-nodes.ts';
@@ -124,20 +125,22 @@ export async function launch(
   const startNode = async (replaces: string | undefined): Promise<Node> => {
     const transport = peers.createTransport(new TcpSockets(log));
 
-    const aof = new ScratchNodes(config, {
+    const scratchNodes = new ScratchNodes(config, {
       directory,
       system,
       version,
       processInfo,
       createStorage,
+      listDirectory,
+      removeDirectory,
     });
-    const started = await aof.createOwner({
+    const started = await scratchNodes.createOwner({
       system,
       storage: createStorage(directory, system, {
         salvages: config.flag('salvage'),
         cacheBytes: config.number('cache-bytes'),
       }),
-      backupLocation: openBackupLocation(directory, config.text('backup-dir')),
+      backupTarget: openBackupTarget(directory, config.text('backup-dir')),
       transport,
       clients,
       traffic: clients,

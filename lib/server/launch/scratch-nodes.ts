@@ -1,6 +1,6 @@
 /**
- * Runs the temporary node on which DYN.LOAD replays an append-only file. It is an ordinary single
- * node without sockets, so a log that is larger than memory is replayed on disk.
+ * Runs temporary nodes: DYN.LOAD replays an append-only file on one, and a dump reads a snapshot of
+ * the ring from one. They are ordinary single nodes without sockets, so their data may exceed the memory.
  */
 import { RedisError } from '../../base/errors.ts';
 import { noop } from '../../base/maybe-promise.ts';
@@ -16,12 +16,9 @@ import {
   scratchDirectory,
 } from '../../commands/replay/aof-support.ts';
 import { UserRegistry } from '../../commands/session/users.ts';
-import {
-  type DirectoryEntry,
-  listDirectory,
-  removeDirectory,
-} from '../../storage/engine/level/disk-files.ts';
+import type { DirectoryEntry } from '../../storage/engine/level/disk-files.ts';
 import type { Storage } from '../../storage/engine/storage.ts';
+import type { SnapshotNode, SnapshotNodeOptions } from '../backup/dump-snapshots.ts';
 import { ClientRegistry } from '../clients/client-registry.ts';
 import { Config } from '../config/config.ts';
 import { createNode, type Node, type NodeDeps } from '../node/node.ts';
@@ -31,7 +28,20 @@ export interface ScratchHost extends Pick<NodeDeps, 'system' | 'version'> {
   readonly directory: string;
   processInfo(): ProcessStats;
   createStorage(directory: string, system: System): Storage;
+  listDirectory(path: string): Promise<readonly DirectoryEntry[]>;
+  removeDirectory(path: string): Promise<void>;
 }
+
+interface Scratch {
+  readonly node: Promise<Node>;
+  /** Frees its memory and keeps its files. */
+  stop(): Promise<void>;
+  discard(): Promise<void>;
+}
+
+/** The subdirectory of `dir` that holds a directory for each running dump. */
+const snapshotDirectory = 'snapshots.tmp';
+const maxSnapshotCacheBytes = 32 * 1024 * 1024;
 
 const inheritedDirectives = [
   'databases',
@@ -56,79 +66,122 @@ const noSockets: Sockets = {
 export class ScratchNodes implements AofSupport {
   readonly #config: Config;
   readonly #host: ScratchHost;
-  readonly #path: string;
-  #node: Promise<Node> | undefined;
-  #stopped: Promise<void> | undefined;
+  readonly #running = new Set<Scratch>();
+  #isReplaying = false;
+  #snapshotNodes = 0;
   #isClosed = false;
 
   constructor(config: Config, host: ScratchHost) {
     this.#config = config;
     this.#host = host;
-    this.#path = `${host.directory}/${scratchDirectory}`;
   }
 
-  /** Creates the real node. Stopping it also aborts a replay in progress. */
+  /** Creates the real node. Stopping it also aborts the replays and dumps in progress. */
   async createOwner(deps: NodeDeps): Promise<Node> {
-    const node = await createNode(this.#config, { ...deps, aof: this });
-    // Only now that the node holds the lock on `dir` is it safe to clean up after a crash.
-    await removeDirectory(this.#path).catch(noop);
-    return { ...node, stop: () => this.#close().then(() => node.stop()) };
+    const { directory, removeDirectory } = this.#host;
+    let isClean: Promise<unknown> | undefined;
+    // Only a node that holds the lock on `dir` may clean up after a crash.
+    const cleanUp = (): Promise<unknown> => {
+      isClean ??= removeDirectory(`${directory}/${snapshotDirectory}`).catch(noop);
+      return isClean;
+    };
+    const node = await createNode(this.#config, {
+      ...deps,
+      aof: this,
+      startSnapshotNode: (options) => cleanUp().then(() => this.startSnapshotNode(options)),
+    });
+    await cleanUp();
+    await removeDirectory(`${directory}/${scratchDirectory}`).catch(noop);
+    const stop = async (): Promise<void> => {
+      node.markStopping();
+      await this.#close();
+      await node.stop();
+    };
+    return { ...node, stop };
   }
 
   list(directory: string): Promise<readonly DirectoryEntry[]> {
-    return listDirectory(`${this.#host.directory}/${directory}`);
+    return this.#host.listDirectory(`${this.#host.directory}/${directory}`);
   }
 
   async withScratchNode<T>(
     commands: readonly Command[],
     use: (node: ScratchNode) => Promise<T>,
   ): Promise<T> {
-    if (this.#isClosed) throw new RedisError('ERR the server is shutting down');
-    if (this.#node !== undefined)
-      throw new RedisError('ERR an append-only file is already being loaded');
-    const config = new Config();
-    for (const name of inheritedDirectives) config.applyDirective(name, [this.#config.text(name)]);
-    config.applyDirective('appendfsync', ['no']);
-    this.#stopped = undefined;
-    this.#node = removeDirectory(this.#path).then(() => this.#start(config, commands));
+    if (this.#isReplaying) throw new RedisError('ERR an append-only file is already being loaded');
+    const config = this.#createConfig();
+    // The log may still use keys that have expired by now.
+    const scratch = this.#start(scratchDirectory, config, { commands, expiryFrozenAtMs: 0 });
+    this.#isReplaying = true;
     try {
-      const { dispatch } = await this.#node;
+      const { dispatch } = await scratch.node;
       const dumpPath = `${scratchDirectory}/${config.text('dbfilename')}`;
-      return await use({ dispatch, dumpPath, stop: () => this.#stop() });
+      return await use({ dispatch, dumpPath, stop: scratch.stop });
     } finally {
-      await this.#discard().finally(() => {
-        this.#node = undefined;
+      await scratch.discard().finally(() => {
+        this.#isReplaying = false;
       });
+    }
+  }
+
+  async startSnapshotNode(options: SnapshotNodeOptions): Promise<SnapshotNode> {
+    const config = this.#createConfig();
+    const cacheBytes = Math.min(config.number('cache-bytes'), maxSnapshotCacheBytes);
+    config.applyDirective('cache-bytes', [String(cacheBytes)]);
+    this.#snapshotNodes += 1;
+    const { node, discard } = this.#start(
+      `${snapshotDirectory}/${this.#snapshotNodes}`,
+      config,
+      options,
+    );
+    try {
+      return { call: (await node).backgroundContext('backup'), discard };
+    } catch (error) {
+      await discard();
+      throw error;
     }
   }
 
   async #close(): Promise<void> {
     this.#isClosed = true;
-    if (this.#node !== undefined) await this.#discard().catch(noop);
+    await Promise.allSettled([...this.#running].map(({ discard }) => discard()));
   }
 
-  async #discard(): Promise<void> {
-    try {
-      await this.#stop();
-    } finally {
-      await removeDirectory(this.#path);
-    }
+  #createConfig(): Config {
+    const config = new Config();
+    for (const name of inheritedDirectives) config.applyDirective(name, [this.#config.text(name)]);
+    config.applyDirective('appendfsync', ['no']);
+    return config;
   }
 
-  async #stop(): Promise<void> {
-    this.#stopped ??= this.#node?.then((node) => node.stop(), noop);
-    await this.#stopped;
+  /** Starts an empty node in a subdirectory of `dir`. */
+  #start(name: string, config: Config, options: Partial<NodeDeps>): Scratch {
+    if (this.#isClosed) throw new RedisError('ERR the server is shutting down');
+    const { directory, removeDirectory } = this.#host;
+    const path = `${directory}/${name}`;
+    const node = removeDirectory(path).then(() => this.#createNode(path, config, options));
+    let stopped: Promise<void> | undefined;
+    const stop = (): Promise<void> => {
+      stopped ??= node.then((started) => started.stop(), noop);
+      return stopped;
+    };
+    const discard = (): Promise<void> =>
+      stop()
+        .finally(() => removeDirectory(path))
+        .finally(() => this.#running.delete(scratch));
+    const scratch = { node, stop, discard };
+    this.#running.add(scratch);
+    return scratch;
   }
 
-  #start(config: Config, commands: readonly Command[]): Promise<Node> {
+  #createNode(path: string, config: Config, options: Partial<NodeDeps>): Promise<Node> {
     const { version, processInfo, createStorage } = this.#host;
     const system = { ...this.#host.system, log: scratchLog(this.#host.system.log) };
     const clients = new ClientRegistry();
     return createNode(config, {
+      ...options,
       system,
-      commands,
-      freezesExpiry: true,
-      storage: createStorage(this.#path, system),
+      storage: createStorage(path, system),
       transport: new PeerTransport(noSockets, system, peerTransportOptions(config)),
       clients,
       traffic: clients,
@@ -149,6 +202,6 @@ export class ScratchNodes implements AofSupport {
  */
 function scratchLog(log: Log): Log {
   const verbose = (message: string, fields?: object): void =>
-    log.verbose(`AOF replay: ${message}`, fields);
+    log.verbose(`scratch node: ${message}`, fields);
   return { debug: noop, verbose, notice: verbose, warning: verbose };
 }

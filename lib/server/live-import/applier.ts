@@ -5,6 +5,7 @@ import { sleepFor } from '../../base/runtime/interfaces.ts';
 import type { CommandContext } from '../../commands/core/command.ts';
 import type { LoadProgress } from '../../commands/core/deps.ts';
 import { checkDump, KeyLoader } from '../../commands/load/key-loader.ts';
+import type { KeySelection } from '../../commands/load/key-selection.ts';
 import { readHeader } from '../../commands/load/source-selection.ts';
 import { LoadError, readSource, type SourcePart } from '../../commands/replay/source-reader.ts';
 import type { TemporaryFile } from '../../commands/replay/temporary-file.ts';
@@ -42,12 +43,14 @@ export class Applier {
   obstacle: string | undefined;
   readonly #call: CommandContext;
   readonly #authority: ImportAuthority;
+  readonly #selection: KeySelection;
   readonly #writer: RingWriter;
   #isCancelled = false;
   #retryDeadlineMs = Number.POSITIVE_INFINITY;
 
-  constructor(call: CommandContext, authority: ImportAuthority) {
+  constructor(call: CommandContext, authority: ImportAuthority, selection: KeySelection) {
     this.#call = call;
+    this.#selection = selection;
     this.#authority = authority;
     this.spool = new Spool(call.deps);
     this.#writer = new RingWriter(call, (reason) =>
@@ -72,7 +75,7 @@ export class Applier {
     const call = this.#call;
     const { progress } = this;
     try {
-      const summary = await checkDump(call, this.#read(file));
+      const summary = await checkDump(call, this.#selection.filter(this.#read(file)));
       if (summary === 'needs replay') throw new LoadError('it is not an RDB file');
       if (summary.unsupported !== undefined) throw new LoadError(summary.unsupported);
       progress.totalKeys = summary.keys;
@@ -88,7 +91,7 @@ export class Applier {
             .then(() => this.#writer.restore(db, requests))
             .finally(() => this.#clearObstacle()),
       });
-      await loader.load(this.#read(file));
+      await loader.load(this.#selection.filter(this.#read(file)));
       // A source that is itself a replica relays a stream that does not begin with SELECT.
       const header = await readHeader(call.deps, file.name);
       return Math.max(0, Number(readAuxField(header, 'repl-stream-db')) || 0);
@@ -102,7 +105,7 @@ export class Applier {
 
   /** Applies the spool until it ends. */
   async applyStream(from: AppliedPosition, onProgress: () => void): Promise<void> {
-    const replay = new StreamReplay(this.#call, this.#writer, from.db);
+    const replay = new StreamReplay(this.#call, this.#writer, this.#selection, from.db);
     const reader = new AofReader(from.offset);
     let endOffset = from.offset;
     const advance = (): void => {

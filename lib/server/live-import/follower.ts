@@ -8,6 +8,7 @@ import { noop } from '../../base/maybe-promise.ts';
 import { sleepFor, waitAtMost } from '../../base/runtime/interfaces.ts';
 import { isTransientError } from '../../cluster/transport/transport.ts';
 import type { CommandContext } from '../../commands/core/command.ts';
+import type { KeySelection } from '../../commands/load/key-selection.ts';
 import { TemporaryFile } from '../../commands/replay/temporary-file.ts';
 import { ImportCancelled, UncertainWrite } from '../../commands/replicaof/import-errors.ts';
 import {
@@ -15,17 +16,27 @@ import {
   initialProgress,
   type ResumePoint,
 } from '../../commands/replicaof/import-state.ts';
+import { syncAllMembers } from '../../commands/server/wait.ts';
 import { type AppliedPosition, Applier, type ImportAuthority } from './applier.ts';
 import type { Risk } from './cutover.ts';
 import type { Credentials, SourceLink, StreamPosition } from './source-link.ts';
 
 export interface FollowerDeps {
   readonly authority: ImportAuthority;
+  readonly selection: KeySelection;
   createContext(): CommandContext;
   connect(): SourceLink;
   credentials(): Credentials;
   /** Called when the import has stopped because retrying cannot help. */
   onFailure(reason: string): void;
+}
+
+/** Follows one server, or all shards of a cluster. See `Follower` for the methods. */
+export interface SourceFollower {
+  readonly progress: ImportProgress;
+  stop(): Promise<ResumePoint | undefined>;
+  catchUp(): Promise<readonly Risk[]>;
+  finish(): Promise<string | undefined>;
 }
 
 const acknowledgePeriodMs = 1000;
@@ -36,7 +47,7 @@ const drainGraceMs = 10_000;
 const catchUpMs = 10_000;
 const catchUpPollMs = 10;
 
-export class Follower {
+export class Follower implements SourceFollower {
   readonly #deps: FollowerDeps;
   readonly #node: CommandContext['deps'];
   readonly #progress: { -readonly [Field in keyof ImportProgress]: ImportProgress[Field] };
@@ -53,6 +64,9 @@ export class Follower {
   #needsSnapshot = false;
   /** Snapshots requested since the last one that was loaded. */
   #snapshotAttempts = 0;
+  /** The part of the applied stream that the ring has synced to disk. */
+  #syncedOffset = 0;
+  #isSyncing = false;
 
   constructor(deps: FollowerDeps) {
     this.#deps = deps;
@@ -236,7 +250,10 @@ export class Follower {
     this.#progress.status = 'streaming';
     // After a diskless snapshot, the source waits for an acknowledgement before it sends the stream.
     this.#acknowledge();
-    const timer = timers.every(acknowledgePeriodMs, () => this.#acknowledge());
+    const timer = timers.every(acknowledgePeriodMs, () => {
+      this.#acknowledge();
+      void this.#syncApplied();
+    });
     try {
       for (;;) {
         this.#received = { replicationId: start.replicationId, offset };
@@ -252,14 +269,31 @@ export class Follower {
 
   /** Only applied commands are acknowledged, so that WAIT on the source waits for the ring. */
   #acknowledge(): void {
-    if (this.#progress.status === 'streaming') this.#link?.acknowledge(this.#applier?.offset ?? 0);
+    if (this.#progress.status === 'streaming')
+      this.#link?.acknowledge(this.#applier?.offset ?? 0, this.#syncedOffset);
+  }
+
+  async #syncApplied(): Promise<void> {
+    const applier = this.#applier;
+    const offset = applier?.offset;
+    if (offset === undefined || offset === this.#syncedOffset || this.#isSyncing) return;
+    this.#isSyncing = true;
+    const isSynced = await syncAllMembers(this.#node).catch(() => false);
+    this.#isSyncing = false;
+    if (!isSynced || applier !== this.#applier) return;
+    this.#syncedOffset = offset;
+    this.#acknowledge();
   }
 
   #startApplier(
     start: StreamPosition,
     prepare: (applier: Applier) => Promise<AppliedPosition>,
   ): void {
-    const applier = new Applier(this.#deps.createContext(), this.#deps.authority);
+    const applier = new Applier(
+      this.#deps.createContext(),
+      this.#deps.authority,
+      this.#deps.selection,
+    );
     this.#applier = applier;
     this.#received = start;
     this.#progress.appliedOffset = start.offset;
@@ -291,6 +325,7 @@ export class Follower {
   async #discardApplier(): Promise<void> {
     await this.#stopApplier();
     this.#applier = undefined;
+    this.#syncedOffset = 0;
     this.#received = undefined;
     this.#progress.appliedOffset = 0;
     this.#needsSnapshot = false;

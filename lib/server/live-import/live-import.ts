@@ -25,6 +25,7 @@ import type {
   MemberSize,
 } from '../../commands/core/deps.ts';
 import { flushDataset, isDatasetEmpty } from '../../commands/load/dataset.ts';
+import { KeySelection } from '../../commands/load/key-selection.ts';
 import { createInternalContext } from '../../commands/replay/internal-context.ts';
 import { removeTemporaryFiles } from '../../commands/replay/temporary-file.ts';
 import { ImportCancelled, ImportFailure } from '../../commands/replicaof/import-errors.ts';
@@ -41,12 +42,15 @@ import {
 import { withReplayCommands } from '../../commands/replicaof/stream-commands.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
 import { soleWriterPolicy } from '../../replication/operations/quorum-policy.ts';
+import { ClusterFollower } from './cluster-follower.ts';
 import { acceptRisks, fullestMember, type Risk, risksOfProgress, risksOfSizes } from './cutover.ts';
-import { Follower } from './follower.ts';
+import { Follower, type SourceFollower } from './follower.ts';
 import { ImportExchange, type ImportPeers } from './import-exchange.ts';
 import { type ImportView, importInfoFields, importReport, replicaRole } from './import-info.ts';
 import type { ImportStore } from './import-store.ts';
+import { inspectCluster, type ListNodes } from './source-cluster.ts';
 import { type Credentials, SourceLink, type SourceSocket } from './source-link.ts';
+import type { SourceAddress } from './source-shards-core.ts';
 
 export type ConnectToSource = (host: string, port: number, usesTls: boolean) => SourceSocket;
 
@@ -69,7 +73,7 @@ export class LiveImport implements ImportDeps {
   readonly #exchange: ImportExchange;
   readonly #connect: ConnectToSource;
   #context: CommandContext | undefined;
-  #follower: Follower | undefined;
+  #follower: SourceFollower | undefined;
   /** Resolves once earlier followers have no writes in flight. */
   #halted: Promise<unknown> = Promise.resolve();
   /** The last progress that the importer has reported. */
@@ -142,7 +146,7 @@ export class LiveImport implements ImportDeps {
       const before = this.#record;
       const { isActive, failure } = before;
       const isSame = isActive && before.host === host && before.port === port && failure === '';
-      if (isSame && this.#progress.error === '') return 'unchanged';
+      if (isSame && this.#progress.error === '' && this.#hasSelection(options)) return 'unchanged';
       // A member that misses the start would accept writes that the import may later erase.
       if (isActive ? answered <= 0.5 : answered < 1)
         throw new RedisError(
@@ -230,12 +234,19 @@ export class LiveImport implements ImportDeps {
     return result;
   }
 
+  /** Only the importer knows the selection, so another node assumes that there is none. */
+  #hasSelection({ selection }: ImportOptions): boolean {
+    return selection === this.#store.state.options.selection;
+  }
+
   /** Connects first, so that a wrong address or password changes nothing. */
-  async #begin(next: ImportRecord, options: ImportOptions): Promise<void> {
+  async #begin(next: ImportRecord, requested: ImportOptions): Promise<void> {
     const before = this.#record;
     // The new source may be a promoted replica of the old one, which can continue the stream.
-    const current = before.failure === '' ? this.#follower : undefined;
-    const link = await this.#probe(next, options, current === undefined);
+    const mayResume =
+      before.failure === '' && this.#follower instanceof Follower && this.#hasSelection(requested);
+    const current = mayResume ? this.#follower : undefined;
+    const { link, options } = await this.#probe(next, requested, current === undefined);
     try {
       if (this.#record !== before)
         throw new RedisError('ERR the import state has changed; try again');
@@ -254,19 +265,26 @@ export class LiveImport implements ImportDeps {
     }
   }
 
-  /** Checks that the source accepts this node. Returns the link if it has requested a snapshot. */
+  /**
+   * Checks that the source accepts this node, and adds to the options whether it is a cluster. Returns
+   * the link if it has requested a snapshot.
+   */
   async #probe(
     source: ImportRecord,
     options: ImportOptions,
     needsSnapshot: boolean,
-  ): Promise<SourceLink | undefined> {
+  ): Promise<{ readonly link?: SourceLink; readonly options: ImportOptions }> {
     let link: SourceLink | undefined;
     try {
+      const isCluster = (await inspectCluster(this.#nodeLister(options), source)) !== undefined;
       link = this.#openLink(source, options);
       await link.handshake(this.#credentials(options));
-      if (needsSnapshot) await link.requestStream(undefined);
-      else link.close();
-      return needsSnapshot ? link : undefined;
+      if (needsSnapshot && !isCluster) {
+        await link.requestStream(undefined);
+        return { link, options };
+      }
+      link.close();
+      return { options: isCluster ? { ...options, isCluster } : options };
     } catch (error) {
       link?.close();
       const { message } = error as Error;
@@ -274,7 +292,12 @@ export class LiveImport implements ImportDeps {
     }
   }
 
-  #openLink({ host, port }: ImportRecord, { usesTls }: ImportOptions): SourceLink {
+  #nodeLister(options: ImportOptions): ListNodes {
+    return async (address) =>
+      this.#openLink(address, options).listClusterNodes(this.#credentials(options));
+  }
+
+  #openLink({ host, port }: SourceAddress, { usesTls }: ImportOptions): SourceLink {
     const { settings } = this.#call.deps;
     const socket = this.#connect(host, port, usesTls || settings.text('tls-replication') === 'yes');
     return new SourceLink(
@@ -311,18 +334,22 @@ export class LiveImport implements ImportDeps {
       if (this.#follower !== follower) throw new ImportCancelled();
       return answered > 0.5 && !health.stalledSince(askedAtMs);
     };
-    const follower: Follower = new Follower({
+    const deps = {
+      selection: KeySelection.parse(JSON.parse(options.selection ?? '[]')),
       authority: { confirm, prepareRing: () => this.#prepareRing(options, confirm) },
       createContext: () => createReplayContext(this.#call),
-      connect: () => this.#openLink(record, options),
+      connect: (address: SourceAddress = record) => this.#openLink(address, options),
       credentials: () => this.#credentials(options),
-      onFailure: (failure) => {
+      onFailure: (failure: string) => {
         if (this.#follower !== follower) return;
         // If nothing has been written, the ring returns to its previous state.
         this.#change({ failure, isActive: this.#record.ownsData });
         this.#publish().catch(noop);
       },
-    });
+    };
+    const follower: Follower | ClusterFollower = options.isCluster
+      ? new ClusterFollower({ ...deps, seed: record, listNodes: this.#nodeLister(options) })
+      : new Follower(deps);
     this.#follower = follower;
     follower.start(from);
   }

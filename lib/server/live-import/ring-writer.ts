@@ -18,6 +18,8 @@ import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
 /** How long an uncertain RESTORE waits for all owners before the import starts over without them. */
 const maxOwnerWaitMs = 30_000;
 
+const libraryNotFound = 'ERR Library not found';
+
 export class RingWriter {
   readonly #call: CommandContext;
   readonly #backOff: (reason: string) => Promise<void>;
@@ -46,7 +48,8 @@ export class RingWriter {
   async runAlone(db: number, args: Args): Promise<void> {
     for (;;) {
       const reply = await runInternal(this.#call, db, args);
-      if (!(reply instanceof ErrorReply)) return;
+      // Each shard of a cluster deletes the same library.
+      if (!(reply instanceof ErrorReply) || reply.text === libraryNotFound) return;
       throwUnlessRefused(args, reply);
       await this.#backOff(reply.text);
     }

@@ -35,6 +35,9 @@ export interface StreamPosition {
 }
 
 const handshakeTimeoutMs = 5000;
+/** The Valkey release whose snapshots and commands an import understands. */
+const valkeyReplicaVersion = '9.0.0';
+const maxHelloLines = 30;
 const maxLineBytes = 4096;
 const maxShownReplyChars = 300;
 
@@ -49,23 +52,61 @@ export class SourceLink {
     this.#timeoutMs = timeoutMs;
   }
 
-  async handshake({ user, password }: Credentials): Promise<void> {
-    if (user !== '' || password !== '') {
-      const reply = await this.#call('AUTH', ...(user === '' ? [] : [user]), password);
-      // An "unknown command" error quotes the arguments.
-      if (!reply.startsWith('+')) throw unexpected(reply.replace(/, with args.*/, ''));
-    }
+  async handshake(credentials: Credentials): Promise<void> {
+    await this.#authenticate(credentials);
     // Old servers reject these capabilities, and work without them.
     const reply = await this.#call('REPLCONF', 'capa', 'eof', 'capa', 'psync2');
     if (!/^(\+|-ERR)/.test(reply)) throw unexpected(reply);
+    // Without this, Valkey writes a format that has no expiring fields. Redis rejects it.
+    await this.#call('REPLCONF', 'version', valkeyReplicaVersion);
+  }
+
+  /**
+   * Returns the reply of CLUSTER NODES, or undefined if the source is not in a cluster. It replaces the
+   * handshake, and closes the link.
+   */
+  async listClusterNodes(credentials: Credentials): Promise<string | undefined> {
+    try {
+      await this.#authenticate(credentials);
+      const reply = await this.#call('CLUSTER', 'NODES');
+      if (reply.startsWith('$')) return await this.#readBulk(reply);
+      if (/^(\+|-ERR)/.test(reply)) return undefined;
+      if (!reply.startsWith('-NOPERM')) throw unexpected(reply);
+      if (!(await this.#isInCluster())) return undefined;
+      throw new SourceError('the source is a cluster, so its user needs +cluster|nodes');
+    } finally {
+      this.close();
+    }
+  }
+
+  /** Every user may run HELLO. This reads only the start of its reply. */
+  async #isInCluster(): Promise<boolean> {
+    let line = await this.#call('HELLO', '2');
+    for (let left = maxHelloLines; left > 0 && !line.startsWith('-'); left -= 1) {
+      if (/^(cluster|standalone|sentinel)$/.test(line)) break;
+      line = await this.#readLine(handshakeTimeoutMs);
+    }
+    return line === 'cluster';
+  }
+
+  async #authenticate({ user, password }: Credentials): Promise<void> {
+    if (user === '' && password === '') return;
+    const reply = await this.#call('AUTH', ...(user === '' ? [] : [user]), password);
+    // An "unknown command" error quotes the arguments.
+    if (!reply.startsWith('+')) throw unexpected(reply.replace(/, with args.*/, ''));
+  }
+
+  /** Returns an empty text if `header` is not that of a bulk string. It may read too far. */
+  async #readBulk(header: string): Promise<string> {
+    const size = Number(/^\$(\d{1,7})$/.exec(header)?.[1] ?? 0);
+    let text = '';
+    while (text.length < size) text += (await this.read(handshakeTimeoutMs)).toString('latin1');
+    return text.slice(0, size);
   }
 
   /** Returns the end of the source's stream, or undefined if it refuses INFO. */
   async readEndOfStream(): Promise<StreamPosition | undefined> {
-    const size = /^\$(\d{1,6})$/.exec(await this.#call('INFO', 'replication'))?.[1];
-    let text = '';
-    while (text.length < Number(size))
-      text += (await this.read(handshakeTimeoutMs)).toString('latin1');
+    const text = await this.#readBulk(await this.#call('INFO', 'replication'));
     const replicationId = /^master_replid:(\w+)/m.exec(text)?.[1];
     const offset = /^master_repl_offset:(\d{1,15})/m.exec(text)?.[1];
     return replicationId && offset ? { replicationId, offset: Number(offset) } : undefined;
@@ -123,8 +164,9 @@ export class SourceLink {
     return bytes.length > 0 ? bytes : this.#socket.read(timeoutMs);
   }
 
-  acknowledge(offset: number): void {
-    this.#send('REPLCONF', 'ACK', String(offset));
+  /** The source's WAIT counts `offset`, and its WAITAOF `syncedOffset`. Old servers ignore the second. */
+  acknowledge(offset: number, syncedOffset: number): void {
+    this.#send('REPLCONF', 'ACK', String(offset), 'FACK', String(syncedOffset));
   }
 
   close(): void {

@@ -3,6 +3,7 @@
 import { RedisError } from '../../base/errors.ts';
 import { hashableKey } from '../../base/hashable.ts';
 import type { CommandContext } from '../../commands/core/command.ts';
+import type { KeySelection } from '../../commands/load/key-selection.ts';
 import { argument, parseClampedInteger } from '../../commands/protocol/arguments.ts';
 import {
   batchGroupOf,
@@ -17,6 +18,7 @@ import {
   isPublish,
   translateCommand,
 } from '../../commands/replicaof/stream-commands.ts';
+import { selectCommand } from '../../commands/replicaof/stream-selection.ts';
 import type { RingWriter } from './ring-writer.ts';
 import { type Dependencies, scheduleRounds } from './schedule-core.ts';
 
@@ -30,8 +32,11 @@ export class StreamReplay {
   db: number;
   readonly #call: CommandContext;
   readonly #writer: RingWriter;
+  /** Undefined if every command is applied as it is. */
+  readonly #selection: KeySelection | undefined;
 
-  constructor(call: CommandContext, writer: RingWriter, db: number) {
+  constructor(call: CommandContext, writer: RingWriter, selection: KeySelection, db: number) {
+    this.#selection = selection.words.length === 0 ? undefined : selection;
     this.#call = call;
     this.#writer = writer;
     this.db = db;
@@ -56,8 +61,7 @@ export class StreamReplay {
 
   #translate(args: Args): readonly Args[] {
     try {
-      if (args.length !== 2 || toKeyword(args[0]) !== 'select')
-        return translateCommand(this.#call.commands, args);
+      if (args.length !== 2 || toKeyword(args[0]) !== 'select') return this.#select(args);
       this.db = parseClampedInteger(argument(args, 1));
       return [];
     } catch (error) {
@@ -66,8 +70,24 @@ export class StreamReplay {
     }
   }
 
+  #select(args: Args): readonly Args[] {
+    const { commands } = this.#call;
+    const selection = this.#selection;
+    if (selection === undefined) return translateCommand(commands, args);
+    // A module's commands name their key first, so excluding its keys also skips its commands.
+    const [name, key] = args;
+    const isUnknown = key !== undefined && commands.parent(name) === undefined;
+    if (isUnknown && (selection.targetOf(this.db) === undefined || !selection.includes(key)))
+      return [];
+    return translateCommand(commands, args).flatMap((command) => {
+      const selected = selectCommand(commands, selection, this.db, command);
+      return selected === undefined ? [] : [selected];
+    });
+  }
+
   #toStep(args: Args): Step {
-    const { db } = this;
+    // A command that concerns no database may arrive while the stream is in one that is not selected.
+    const db = this.#selection ? (this.#selection.targetOf(this.db) ?? 0) : this.db;
     const { commands, deps } = this.#call;
     if (db < 0 || db >= deps.settings.number('databases'))
       throw new ImportFailure(`the source uses database ${db}: increase the databases setting`);

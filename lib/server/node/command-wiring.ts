@@ -43,6 +43,7 @@ import { parseRecordKey } from '../../storage/records/record-key.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { Sweeper } from '../../storage/replica/sweeper.ts';
 import type { BackupSchedule } from '../backup/backup-schedule.ts';
+import type { DumpSnapshots } from '../backup/dump-snapshots.ts';
 import type { Config } from '../config/config.ts';
 import type { Coordination } from './coordination.ts';
 import type { DataLossTracker } from './data-loss-tracker.ts';
@@ -78,6 +79,7 @@ type Components = InfoSources & {
   readonly memory: MemoryLimit;
   readonly counts: OperationCounts;
   readonly backups: BackupSchedule | undefined;
+  readonly snapshots: DumpSnapshots;
   readonly election: MasterElection | undefined;
   readonly founding: RingBootstrap;
   readonly topology: Topology;
@@ -255,6 +257,7 @@ function createCommandDeps(
           () => false,
         ),
       saves,
+      takeSnapshot: () => components.snapshots.take(),
       transfers: new ValueTransfers(components.system, topology.identity.nodeId.toString('hex')),
       libraryNames: components.libraryNames,
     },

@@ -28,7 +28,7 @@ import type { MasterElection } from '../../cluster/sentinel/master-election.ts';
 import type { RingReport } from '../../cluster/status/ring-report.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
 import type { BulkLimits } from '../../commands/core/bulk-limits.ts';
-import type { Command } from '../../commands/core/command.ts';
+import type { Command, CommandContext } from '../../commands/core/command.ts';
 import type { CommandDeps, ProcessView } from '../../commands/core/deps.ts';
 import type { Dispatch } from '../../commands/core/dispatch.ts';
 import type { Dispatcher } from '../../commands/dispatch/dispatcher.ts';
@@ -68,13 +68,15 @@ import { SlotCounts } from '../../storage/replica/rows/slot-counts.ts';
 import { KeyScanner } from '../../storage/replica/scanner.ts';
 import { Sweeper } from '../../storage/replica/sweeper.ts';
 import { createRingActivity, type RingActivity } from '../activity/ring-activity.ts';
-import type { BackupLocation } from '../backup/backup-directory.ts';
 import type { BackupSchedule } from '../backup/backup-schedule.ts';
+import type { BackupTarget } from '../backup/backup-store.ts';
+import type { StartSnapshotNode } from '../backup/dump-snapshots.ts';
+import type { EmptyReplica } from '../backup/snapshot-parts.ts';
 import type { Config } from '../config/config.ts';
 import { ImportStore } from '../live-import/import-store.ts';
 import { type ConnectToSource, LiveImport } from '../live-import/live-import.ts';
 import type { NodeSnapshot } from '../monitoring/snapshot.ts';
-import { openBackupSchedule } from './backup-wiring.ts';
+import { createDumpSnapshots, openBackupSchedule } from './backup-wiring.ts';
 import { createDispatcher } from './command-wiring.ts';
 import { Coordination } from './coordination.ts';
 import { DataLossTracker } from './data-loss-tracker.ts';
@@ -128,7 +130,7 @@ export interface NodeDeps {
   readonly system: System;
   readonly storage: Storage;
   /** Without it, the node writes no scheduled backups. */
-  readonly backupLocation?: BackupLocation;
+  readonly backupTarget?: BackupTarget;
   readonly transport: Transport;
   readonly clients: Clients;
   readonly traffic: TrafficCounters;
@@ -137,8 +139,14 @@ export interface NodeDeps {
   readonly aof?: AofSupport;
   /** Opens the link of a live import. Without it, the node takes no part in imports. */
   readonly connectToSource?: ConnectToSource | undefined;
-  /** Keeps everything that has expired, because the node replays a log that may still use it. */
-  readonly freezesExpiry?: boolean;
+  /** Without it, the node reads its dumps key by key. */
+  readonly startSnapshotNode?: StartSnapshotNode;
+  /** Replaces the standard size of the parts in which a snapshot is dumped. */
+  readonly snapshotPartBytes?: number | undefined;
+  /** On a scratch node, keys expire as if the time stood still at this moment. */
+  readonly expiryFrozenAtMs?: number;
+  /** On a scratch node, stores records before the background tasks start. */
+  readonly fill?: (replica: EmptyReplica) => Promise<void>;
   /** Replaces the standard sizes of collection pages. */
   readonly indexLimits?: IndexLimits | undefined;
   /** Replaces the standard sizes from which collections are written in bulk. */
@@ -166,6 +174,8 @@ export interface NodeDeps {
 
 export interface Node {
   readonly dispatch: Dispatch;
+  /** Returns a context in which the host can run commands. */
+  backgroundContext(name: string): CommandContext;
   /** The services behind `dispatch`, which the Sentinel port shares. */
   readonly commandDeps: CommandDeps;
   /** Undefined without a Sentinel port. The host starts it once clients can connect. */
@@ -243,6 +253,14 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
     replica.reopened();
     topology.saveAgain();
   };
+  const locator = new KeyLocator(ringKey, topology.placement);
+  await deps.fill?.({ replica, locator }).catch(async (error: unknown) => {
+    founding.stop();
+    await transport.stop();
+    await replica.stop();
+    await store.close();
+    throw error;
+  });
   const hints = new HintStore(replica, store, system, {
     hintQuotaBytes: () => config.number('hint-quota-bytes'),
   });
@@ -282,6 +300,7 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
     election,
     backups,
     reporter,
+    snapshots: createDumpSnapshots({ ...localComponents, coordination, reporter }),
     converter: new RowConverter(localComponents),
     memory: new MemoryLimit({
       ...localComponents,
@@ -289,7 +308,7 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
       databases: () => topology.identity.databases,
       maxCandidateBytes: config.number('cache-bytes') / 8,
       maxWaitMs: () => config.number('request-timeout-ms'),
-      locator: new KeyLocator(ringKey, topology.placement),
+      locator,
     }),
   };
   beforeBatch = () => {
@@ -308,6 +327,7 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
 
   return {
     dispatch,
+    backgroundContext: (name) => dispatch.backgroundContext(name),
     commandDeps: dispatch.backgroundContext('sentinel').deps,
     election,
     measure: createMetricsCollector(components, dispatch),
@@ -348,7 +368,7 @@ async function start(
   // A node that has refused to start must leave its data readable by the previous release.
   components.converter.start();
   startMemoryLimit(components, dispatch.backgroundContext('eviction'));
-  components.backups?.start((id) => backupChunks(dispatch.backgroundContext('backup'), id));
+  components.backups?.start((draft) => backupChunks(dispatch.backgroundContext('backup'), draft));
   await components.imports?.start(dispatch.backgroundContext('import'));
   components.reporter.phase = 'running';
 }
@@ -372,7 +392,7 @@ function assignClientIdRange(clients: Clients, topology: Topology): void {
  */
 function withRingTime(deps: NodeDeps): NodeDeps & Pick<NodeComponents, 'ringClock' | 'longWaits'> {
   const ringClock = new RingClock(deps.system.clock);
-  if (deps.freezesExpiry === true) ringClock.expiryFrozenAtMs = 0;
+  ringClock.expiryFrozenAtMs = deps.expiryFrozenAtMs;
   const system = { ...deps.system, clock: ringClock, workers: new Set<Worker>() };
   return { ...deps, ringClock, system, longWaits: new WaitTracker(ringClock) };
 }

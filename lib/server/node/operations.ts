@@ -42,6 +42,7 @@ import { applySection } from '../../replication/replicator/chosen-proposals.ts';
 import type { CommitServiceDeps } from '../../replication/replicator/commit-service.ts';
 import { storeCommits } from '../../replication/replicator/commit-service.ts';
 import type { MasterSlots } from '../../replication/scans/master-slots.ts';
+import { SnapshotService } from '../../replication/snapshots/snapshot-service.ts';
 import type {
   RunOperation,
   TransactionManager,
@@ -78,6 +79,8 @@ export class Operations {
   readonly unackedPops: UnackedPops;
   /** Loads large collections and their missed updates before this node acts as coordinator. */
   readonly catchUp: CollectionCatchUp;
+  /** This node's part in snapshots of the ring. */
+  readonly snapshots: SnapshotService;
   readonly #deps: ReplicationComponents;
   readonly #options: OperationsDeps;
   readonly #locks = new LockTable();
@@ -136,6 +139,11 @@ export class Operations {
       holdsOnlyCopy: () => options.topology.isOnlyDataHolder && deps.hints.pending === 0,
     });
 
+    this.snapshots = new SnapshotService(deps, {
+      acceptor: this.#consensus.acceptor,
+      gate: this.#pipeline.gate,
+      requireReads: () => options.requireService('read'),
+    });
     this.transactions = new NodeTransactions(
       { locator, ring, settings, isSingleNode },
       this.#pipeline,
@@ -157,6 +165,7 @@ export class Operations {
     transport.handle(peerKinds.executeLogs, (request) => participants.handle(request));
     transport.handle(peerKinds.checkLeaves, ({ body }) => answerLeafChecks(deps, body));
     transport.handle(peerKinds.commit, (request) => storeCommits(this.#commits, request));
+    transport.handle(peerKinds.snapshot, ({ body }) => this.snapshots.handle(body));
     serveReplicaRequests(deps);
     this.#transactionService.start();
     this.#waitService.start();
@@ -166,6 +175,7 @@ export class Operations {
   }
 
   stop(): void {
+    this.snapshots.stop();
     this.#consensus.stop();
     this.waits.stop();
     this.#waitService.stop();

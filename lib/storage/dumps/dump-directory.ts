@@ -12,6 +12,7 @@ import { isDumpFile, isOwnDumpFile } from '../../redis/rdb/dump-file.ts';
 import type { DataFiles } from '../engine/storage.ts';
 import { readDumpHeader, writeDumpFile } from './dump-io.ts';
 import {
+  type DumpDraft,
   decodeSaveRecord,
   dumpIdBytes,
   encodeSaveRecord,
@@ -21,8 +22,8 @@ import {
 } from './save-record.ts';
 
 export interface DumpSource {
-  /** The contents of the file. Its header must contain `id`. */
-  chunks(id: string): AsyncIterable<Buffer>;
+  /** The contents of the file. */
+  chunks(draft: DumpDraft): AsyncIterable<Buffer>;
   /** Called after the last chunk. True if damaged records may have been left out. */
   isIncomplete(): boolean;
 }
@@ -81,7 +82,7 @@ export class DumpDirectory {
   }
 
   /** The dump is durable under `name` when this resolves. One call at a time. */
-  async write(name: string, source: DumpSource): Promise<void> {
+  async write(name: string, source: DumpSource): Promise<DumpDraft> {
     if (reservedName.test(name.replace(/\.tmp$/, '')) || temporaryName.test(name)) {
       throw new RedisError(`ERR ${name} is reserved by the server: set dbfilename to another name`);
     }
@@ -89,8 +90,9 @@ export class DumpDirectory {
     if ((await this.#files.names()).includes(name)) await this.#requireDump(name);
     const id = this.#system.random.bytes(dumpIdBytes).toString('hex');
     const temporary = `redynamo-save-${id}.tmp`;
+    const draft = { id };
     try {
-      await writeDumpFile(this.#files, temporary, source.chunks(id));
+      await writeDumpFile(this.#files, temporary, source.chunks(draft));
       await this.#preserveExisting(name, source.isIncomplete());
       await this.#files.rename(temporary, name);
     } catch (error) {
@@ -98,6 +100,7 @@ export class DumpDirectory {
       throw error;
     }
     await this.#recordSave(name, id);
+    return draft;
   }
 
   async #preserveExisting(name: string, isIncomplete: boolean): Promise<void> {

@@ -26,9 +26,13 @@ export async function writeDumpFile(
   return bytes;
 }
 
-export async function readDumpHeader(files: DataFiles, name: string): Promise<Buffer> {
+export async function readDumpHeader(
+  files: DataFiles,
+  name: string,
+  bytes: number = headerBytes,
+): Promise<Buffer> {
   try {
-    for await (const header of files.readChunks(name, headerBytes)) return header;
+    for await (const header of files.readChunks(name, bytes)) return header;
     return Buffer.alloc(0);
   } catch (error) {
     if (!isError(error)) throw error;

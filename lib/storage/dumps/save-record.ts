@@ -4,12 +4,26 @@
  *
  *   {"version": 1, "savedAtMs": wall clock, "dumps": [[file name, dump id], ...]}
  *
+ * Only `last-backup` has the optional fields, which version 0.3.0 ignores.
+ *
  * Losing the file is safe: existing dumps are then kept instead of replaced.
  */
 export interface SaveRecord {
   readonly savedAtMs: number;
   /** The latest dump written under each name, oldest first. */
   readonly dumps: readonly (readonly [name: string, id: string])[];
+  /** Identifies the data directory in which the record was written. */
+  readonly directoryId?: string;
+  /** The name of a backup that was begun, but is not known to have been completed. */
+  readonly unfinished?: string;
+}
+
+/** A dump that is being written. */
+export interface DumpDraft {
+  /** The random ID in its header. */
+  readonly id: string;
+  /** Why the dump is consistent only key by key. Set before its last chunk. */
+  caveat?: string | undefined;
 }
 
 export const saveRecordName = 'last-save';
@@ -36,9 +50,20 @@ export function encodeSaveRecord(record: SaveRecord): Buffer {
 /** Returns undefined if the file is damaged or has an unknown version. */
 export function decodeSaveRecord(bytes: Buffer): SaveRecord | undefined {
   try {
-    const { version: found, savedAtMs, dumps } = JSON.parse(bytes.toString());
+    const {
+      version: found,
+      savedAtMs,
+      dumps,
+      directoryId,
+      unfinished,
+    } = JSON.parse(bytes.toString());
     const isValid = found === version && Number.isSafeInteger(savedAtMs) && dumps.every(isDump);
-    return isValid ? { savedAtMs, dumps } : undefined;
+    if (!isValid) return undefined;
+    return {
+      ...{ savedAtMs, dumps },
+      ...(typeof directoryId === 'string' && { directoryId }),
+      ...(typeof unfinished === 'string' && { unfinished }),
+    };
   } catch {
     return undefined;
   }

@@ -18,6 +18,7 @@ export class SaveManager {
   #lastDurationMs: number | undefined;
   #hasFailed = false;
   #completed = 0;
+  #consistency: DumpConsistency = 'unknown';
 
   constructor(files: DataFiles, system: System) {
     this.#clock = system.clock;
@@ -54,7 +55,8 @@ export class SaveManager {
     const beganAtMs = this.#clock.monotonicMs();
     this.#beganAtMs = beganAtMs;
     try {
-      await this.#directory.write(name, source);
+      const { caveat } = await this.#directory.write(name, source);
+      this.#consistency = consistencyOf(caveat);
       this.#hasFailed = false;
       this.#completed += 1;
     } catch (error) {
@@ -76,6 +78,7 @@ export class SaveManager {
       ['rdb_bgsave_in_progress', isRunning ? 1 : 0],
       ['rdb_last_save_time', msToSeconds(this.lastAtMs)],
       ['rdb_last_bgsave_status', this.#hasFailed ? 'err' : 'ok'],
+      ['rdb_last_bgsave_consistency', this.#consistency],
       [
         'rdb_last_bgsave_time_sec',
         this.#lastDurationMs === undefined ? -1 : msToSeconds(this.#lastDurationMs),
@@ -89,6 +92,13 @@ export class SaveManager {
       ],
     ];
   }
+}
+
+/** `unknown` means that this process has not written a dump. */
+export type DumpConsistency = 'snapshot' | 'per-key' | 'unknown';
+
+export function consistencyOf(caveat: string | undefined): DumpConsistency {
+  return caveat === undefined ? 'snapshot' : 'per-key';
 }
 
 export function msToSeconds(ms: number): number {

@@ -25,6 +25,16 @@ describe('the import state', () => {
     expect(encodeImportState(saved)).to.deep.equal(ended);
   });
 
+  it('reads and writes the selection of an import from a cluster', () => {
+    const bytes = readFileSync(join(root, 'spec/fixtures/import-state-v1-cluster'));
+    const saved = decodeSavedImport(bytes);
+    expect(saved.options).to.include({
+      selection: '["MATCH","app:*","DB","0","3"]',
+      isCluster: true,
+    });
+    expect(encodeImportState(saved)).to.deep.equal(bytes);
+  });
+
   it('prefers the end of an import to a concurrent takeover, but not to the next import', () => {
     const { record } = decodeSavedImport(fixture);
     const ended = { ...record, isActive: false };

@@ -1,12 +1,16 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
 import { noop } from '../../../lib/base/maybe-promise.ts';
 import { sleepFor } from '../../../lib/base/runtime/interfaces.ts';
-import { BackupDirectory } from '../../../lib/server/backup/backup-directory.ts';
 import { BackupSchedule } from '../../../lib/server/backup/backup-schedule.ts';
+import { BackupSeries } from '../../../lib/server/backup/backup-series.ts';
+import { DirectoryStore } from '../../../lib/server/backup/directory-store.ts';
 import { Config } from '../../../lib/server/config/config.ts';
 import { SimFiles } from '../../sim/sim-files.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
+import { root } from '../../support/root.ts';
 
 const minuteMs = 60_000;
 const intervalMs = 5 * minuteMs;
@@ -33,20 +37,14 @@ describe('BackupSchedule', () => {
     await start();
   });
 
-  async function start(): Promise<void> {
+  async function start(directoryId = '7'): Promise<void> {
     const system = time.system();
     const sizeOf = async (name: string) => (await files.read(name))?.length;
-    const location = { files, sizeOf, prepare: async () => {} };
-    const directory = new BackupDirectory({
-      system,
-      dataFiles,
-      location,
-      nodeId: 'n',
-      minFreeBytes: () => 100,
-    });
-    await directory.recover();
-    schedule = new BackupSchedule({ system, settings, directory, isReady: () => isReady });
-    schedule.start(async function* (id) {
+    const store = new DirectoryStore({ files, sizeOf, prepare: async () => {} }, () => 100);
+    const series = new BackupSeries({ system, dataFiles, store, directoryId });
+    await series.recover();
+    schedule = new BackupSchedule({ system, settings, series, isReady: () => isReady });
+    schedule.start(async function* ({ id }) {
       yield Buffer.from(`REDIS0010${id}`);
       await midway();
       yield Buffer.from('end');
@@ -91,6 +89,43 @@ describe('BackupSchedule', () => {
       .to.have.length(3)
       .and.include(first);
   });
+
+  it("keeps the original's backups in a copy of the node", async () => {
+    await time.advance(intervalMs);
+    const originals = await names();
+    await schedule.stop();
+    await start('8');
+    await time.advance(3 * intervalMs);
+    expect(await names())
+      .to.have.length(4)
+      .and.include.members(originals);
+  });
+
+  it('removes the temporary file that a crash has left', async () => {
+    midway = () => new Promise(noop);
+    await time.advance(intervalMs);
+    expect((await names())[0]).to.match(/^\.redynamo-.*\.tmp$/);
+    midway = noop;
+    await start();
+    expect(await names()).to.have.length(2);
+    expect((await names()).join()).not.to.include('.tmp');
+  });
+
+  for (const fixture of ['last-save-v1', 'last-backup-v1']) {
+    it(`continues the series in ${fixture}, and binds it to the directory`, async () => {
+      const record = readFileSync(join(root, 'spec/fixtures', fixture));
+      const [[name, id]] = JSON.parse(`${record}`).dumps;
+      await schedule.stop();
+      await files.write(name, Buffer.from(`REDIS0010${id}`), true);
+      await dataFiles.write('last-backup', record, true);
+      isReady = false;
+      await start();
+      expect(`${await dataFiles.read('last-backup')}`).to.include('"directoryId":"7"');
+      isReady = true;
+      await time.advance(3 * intervalMs);
+      expect(await names()).not.to.include(name);
+    });
+  }
 
   const failures = {
     'a read fails': () => Promise.reject(new RedisError('UNAVAILABLE')),

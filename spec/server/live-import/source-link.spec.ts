@@ -33,7 +33,11 @@ const session = fc.tuple(bytes, bytes, fc.boolean()).map(([snapshot, stream, isD
   const framed = isDiskless
     ? `$EOF:${mark}\r\n${snapshot}${mark}`
     : `$${snapshot.length}\r\n${snapshot}`;
-  return { snapshot, stream, input: `+OK\r\n\n\n+FULLRESYNC abc 42\r\n\n${framed}${stream}` };
+  return {
+    snapshot,
+    stream,
+    input: `+OK\r\n+OK\r\n\n\n+FULLRESYNC abc 42\r\n\n${framed}${stream}`,
+  };
 });
 
 describe('SourceLink', () => {

@@ -17,7 +17,11 @@ export interface RowPage {
 const pageBytes = 64 * 1024;
 
 /** Reads up to `count` rows from the start of a range. */
-export async function readPage(store: Store, range: KeyRange, count: number): Promise<RowPage> {
+export async function readPage(
+  store: Pick<Store, 'cursor'>,
+  range: KeyRange,
+  count: number,
+): Promise<RowPage> {
   const cursor = store.cursor(range);
   const rows: StorageEntry[] = [];
   try {
