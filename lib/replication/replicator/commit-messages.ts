@@ -18,8 +18,11 @@ import { noop } from '../../base/maybe-promise.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import { slotOfKey } from '../../storage/engine/keys.ts';
 import type { FlushTimestamps } from '../../storage/records/flush-timestamps.ts';
-import type { RecordKey } from '../../storage/records/record-key.ts';
-import { validateRecordKey } from '../../storage/records/record-key.ts';
+import {
+  type RecordKey,
+  shareParentKey,
+  validateRecordKey,
+} from '../../storage/records/record-key.ts';
 import { encodedRecordInRow } from '../../storage/records/stored-record.ts';
 import type { StagedRow } from '../../storage/replica/record-store.ts';
 import type { PopEntry } from '../pops/pop-messages.ts';
@@ -132,6 +135,8 @@ export function decodeCommits(
       if (isWanted?.(slotOfKey(body, keyAt)) === false) reader.skip(recordBytes);
       else {
         const recordKey = validateRecordKey(reader, pooledCopy(body, keyAt, keyAt + keyBytes));
+        const previous = records.at(-1);
+        if (previous !== undefined) shareParentKey(recordKey, previous.recordKey);
         const record = { flushTimestamp, recordKey, bytes: reader.bytes(recordBytes) };
         records = appendItem(records, record);
       }

@@ -83,7 +83,6 @@ export function counterChanges(
 ): readonly CounterChange[] {
   const size = addedBytes === 0 ? none : [{ index: liveBytesCounter(db), add: addedBytes }];
   if (before === after) return size;
-  // A large transaction keeps one result per row, and a spread would reserve room for 16 more entries.
   return size.concat(
     countersForState(db, before).map((index) => ({ index, add: -1 })),
     countersForState(db, after).map((index) => ({ index, add: 1 })),

@@ -189,6 +189,13 @@ export function parentRecordKey(element: RecordKey): RecordKey {
   return element.meta;
 }
 
+/** Lets an element reuse the parent key of `neighbor`, if both belong to the same collection. */
+export function shareParentKey(recordKey: RecordKey, neighbor: RecordKey): void {
+  if (!recordKey.isElement || recordKey.hash32 !== neighbor.hash32) return;
+  const meta = neighbor.isElement ? parentRecordKey(neighbor) : neighbor;
+  if (isElementOf(recordKey, meta)) recordKey.meta = meta;
+}
+
 /** Returns the ID of the top-level key, which for an element is its collection. */
 export function topLevelKeyId(recordKey: RecordKey): string {
   return recordKey.isElement ? parentRecordKey(recordKey).id : recordKey.id;

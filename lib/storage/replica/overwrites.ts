@@ -30,8 +30,7 @@ import type { PeerTimestamps } from './peer-timestamps.ts';
 import type { PrunedActors } from './pruned-actors.ts';
 import type { StagedRow } from './record-store.ts';
 import type { RecordWriter, RecordWriterOptions } from './record-writer.ts';
-import type { RowStore } from './rows/row-store.ts';
-import { nonEmpty } from './rows/row-store.ts';
+import { type FindRow, nonEmpty, type RowStore } from './rows/row-store.ts';
 
 export interface OverwriteDeps extends RecordWriterOptions {
   readonly space: DiskCapacity;
@@ -114,13 +113,11 @@ export class Overwrites {
 
   /**
    * Fast path for replication: a record that supersedes the local one is stored as it was received.
-   * `record` is encoded and may be borrowed. Returns undefined for any other record, or if the local
-   * row is not in memory; use `merge` then.
+   * `record` is encoded and may be borrowed. Returns undefined for any other record, or if `peek`
+   * does not find the local row; use `merge` then.
    */
-  successor(recordKey: RecordKey, record: Buffer): StagedRow | undefined {
-    const found = this.#deps.prunedActors.has(recordKey)
-      ? undefined
-      : this.#rows.peekForUpdate(recordKey);
+  successor(recordKey: RecordKey, record: Buffer, peek: FindRow): StagedRow | undefined {
+    const found = this.#deps.prunedActors.has(recordKey) ? undefined : peek(recordKey);
     if (found === undefined) return undefined;
     const existing = nonEmpty(found);
     const flushTimestamp = this.#deps.flushed().of(recordKey.db);

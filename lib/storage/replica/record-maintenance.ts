@@ -29,7 +29,6 @@ import {
 import type { PrunedActors } from './pruned-actors.ts';
 import type { RecordWriter } from './record-writer.ts';
 import type { PendingWrite } from './rows/overlay.ts';
-import { RowBatch } from './rows/row-batch.ts';
 import { nonEmpty, type RowStore } from './rows/row-store.ts';
 
 /**
@@ -222,7 +221,7 @@ export class RecordMaintenance {
         nonEmpty(find(recordKey) ?? emptyBytes);
       const chosen = new Set(choose(rowOf));
       const metaRow = rowOf(meta);
-      const batch = new RowBatch();
+      const batch = this.#rows.newBatch();
       for (const element of elements) {
         const row = rowOf(element);
         if (row === undefined) continue;

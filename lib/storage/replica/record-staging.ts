@@ -57,7 +57,6 @@ import type { ReplicaStore, StagedRow } from './record-store.ts';
 import { notifyWhenSettled } from './record-store.ts';
 import type { RecordWriter } from './record-writer.ts';
 import type { PendingWrite } from './rows/overlay.ts';
-import { RowBatch } from './rows/row-batch.ts';
 import { type FindRow, nonEmpty, type RowStore } from './rows/row-store.ts';
 import type { StoredKey } from './staged-record.ts';
 import { createPlaceholderRecord, type OpenStagedRecord, StagedRecord } from './staged-record.ts';
@@ -302,22 +301,14 @@ export class RecordStaging implements ReplicaStore {
   stageSuccessors(
     incoming: readonly { readonly recordKey: RecordKey; readonly bytes: Buffer }[],
   ): readonly StagedRow[] | undefined {
-    const rows = this.#stageSuccessorsInMemory(incoming);
-    if (rows !== undefined) return rows;
-    const hasRead = this.#rows.readFewMissing(incoming.map(({ recordKey }) => recordKey));
-    return hasRead ? this.#stageSuccessorsInMemory(incoming) : undefined;
-  }
-
-  #stageSuccessorsInMemory(
-    incoming: readonly { readonly recordKey: RecordKey; readonly bytes: Buffer }[],
-  ): readonly StagedRow[] | undefined {
+    const peek = this.#rows.peekerForBatch(incoming.length);
     let rows: StagedRow[] = [];
     let totalBytes = 0;
     for (const { recordKey, bytes } of incoming) {
       if (incoming.length >= heartbeatMinItems) this.#rows.heartbeat();
       totalBytes += bytes.length;
       if (!hasSpaceFor(this.#deps.space, totalBytes)) return undefined;
-      const staged = this.#overwrites.successor(recordKey, bytes);
+      const staged = this.#overwrites.successor(recordKey, bytes, peek);
       if (staged === undefined) return undefined;
       rows = appendItem(rows, staged);
     }
@@ -332,7 +323,7 @@ export class RecordStaging implements ReplicaStore {
       pending.listen(waiter);
       return;
     }
-    const batch = new RowBatch();
+    const batch = this.#rows.newBatch();
     const corruptRows = fastFlatMap(rows, (staged) => this.#corruptRowsDeletedBy(staged));
     for (const { recordKey, previous, row, status } of rows) {
       this.#rows.heartbeat();
@@ -351,7 +342,8 @@ export class RecordStaging implements ReplicaStore {
    */
   writeDeferred(rows: readonly StagedRow[], flushed: FlushTimestamps): MaybePromise<void> {
     const done = new Deferred<void>();
-    if (this.#writeIfCurrent(rows, flushed, this.#peek, done)) return done;
+    const peek = this.#rows.peekerForBatch(rows.length);
+    if (this.#writeIfCurrent(rows, flushed, peek, done)) return done;
     const isWritten = this.#rows.withKeys(
       rows.map(({ recordKey }) => recordKey),
       (find) => this.#writeIfCurrent(rows, flushed, find, done),
@@ -366,8 +358,6 @@ export class RecordStaging implements ReplicaStore {
       return this.merge(incoming, noop, undefined);
     });
   }
-
-  readonly #peek: FindRow = (recordKey) => this.#rows.peekForUpdate(recordKey);
 
   #writeIfCurrent(
     rows: readonly StagedRow[],

@@ -27,7 +27,7 @@ import { PendingWrite, PendingWriteOverlay } from './overlay.ts';
 import { PackedNameLists } from './packed-name-lists.ts';
 import { RecordCache } from './record-cache.ts';
 import type { RecordObserver } from './record-observer.ts';
-import type { RowBatch, RowSink } from './row-batch.ts';
+import { RowBatch, type RowSink } from './row-batch.ts';
 import { loadRow, type RowAccess, readRowSync } from './row-reads.ts';
 import { clusterDatabase, type SlotCounts } from './slot-counts.ts';
 
@@ -157,8 +157,31 @@ export class RowStore implements RowSink<PendingWrite> {
    * if the key is absent. Returns undefined if the row is not in memory or operations are queued;
    * use `change` then.
    */
-  peekForUpdate(recordKey: RecordKey): Buffer | undefined {
-    return this.#queue.idle ? this.#inMemory(recordKey) : undefined;
+  readonly peekForUpdate: FindRow = (recordKey) =>
+    this.#queue.idle ? this.#inMemory(recordKey) : undefined;
+
+  /**
+   * Returns a `peekForUpdate` for a batch of `count` keys, which reads a few rows from disk. Among many
+   * new keys, some are false positives of the Bloom filter, and would send all down the slow path.
+   */
+  peekerForBatch(
+    count: number,
+    onRead: (recordKey: RecordKey, row: Buffer) => void = noop,
+  ): FindRow {
+    if (count < keysPerSyncRead || !this.#queue.idle) return this.peekForUpdate;
+    let keys = 0;
+    let reads = 0;
+    return (recordKey) => {
+      keys += 1;
+      const cached = this.peekForUpdate(recordKey);
+      if (cached !== undefined) return cached;
+      reads += 1;
+      if (reads * keysPerSyncRead > Math.min(count, keys + keysCreditedInAdvance)) return undefined;
+      this.heartbeat();
+      const row = readRowSync(this.#store, recordKey);
+      if (row !== undefined) onRead(recordKey, row);
+      return row;
+    };
   }
 
   /** Returns the row that `read` would inspect now, committed or not, if it is in memory. */
@@ -231,7 +254,7 @@ export class RowStore implements RowSink<PendingWrite> {
     const known: FindRow = (recordKey) =>
       this.#isFree(recordKey) && !this.isBusy(recordKey) ? this.#inMemory(recordKey) : undefined;
     const areKnown = (): boolean => recordKeys.every((key) => known(key) !== undefined);
-    if ((areKnown() || (this.readFewMissing(recordKeys) && areKnown())) && isReady(known))
+    if ((areKnown() || (this.#cacheFewMissing(recordKeys) && areKnown())) && isReady(known))
       return body(find);
     // Lock keys in sorted order so that transactions cannot deadlock.
     const unique = new Map(recordKeys.map((recordKey) => [recordKey.id, recordKey]));
@@ -244,22 +267,11 @@ export class RowStore implements RowSink<PendingWrite> {
     return this.#lockAll(sorted, new Map(), run);
   }
 
-  /**
-   * Caches the rows that are not in memory, if they are few. Among many new keys, some are false
-   * positives of the Bloom filter, which would otherwise send all of them down the slow path. Returns
-   * false if it has read nothing.
-   */
-  readFewMissing(recordKeys: readonly RecordKey[]): boolean {
-    if (recordKeys.length < keysPerSyncRead || !this.#queue.idle) return false;
-    const missing = recordKeys.filter((recordKey) => this.#inMemory(recordKey) === undefined);
-    if (missing.length === 0 || missing.length * keysPerSyncRead > recordKeys.length) return false;
-    for (const recordKey of missing) {
-      this.heartbeat();
-      const row = readRowSync(this.#store, recordKey);
-      if (row === undefined) return false;
-      this.cacheStored(recordKey, row);
-    }
-    return true;
+  /** Caches the rows that are not in memory. Returns false if there are more than a few. */
+  #cacheFewMissing(recordKeys: readonly RecordKey[]): boolean {
+    if (recordKeys.length < keysPerSyncRead) return false;
+    const peek = this.peekerForBatch(recordKeys.length, (key, row) => this.cacheStored(key, row));
+    return recordKeys.every((recordKey) => peek(recordKey) !== undefined);
   }
 
   /** Locks the keys one at a time and saves a copy of each row. */
@@ -359,27 +371,33 @@ export class RowStore implements RowSink<PendingWrite> {
     counters: readonly CounterChange[],
     change: Hash64 = noChange,
   ): PendingWrite {
-    const pending = new PendingWrite(
-      recordKey,
-      row,
-      change,
-      this.#committedWith(recordKey, counters),
-    );
+    const pending = this.#createPending(recordKey, row, change, counters);
     if (isNew) this.#registerNew(recordKey, row);
     this.#store.writeFor(pending, changes, counters);
     if (!pending.hasFailed) this.#publish(pending);
     return pending;
   }
 
+  readonly #createPending = (
+    recordKey: RecordKey,
+    row: Buffer,
+    change: Hash64,
+    counters: readonly CounterChange[],
+  ): PendingWrite =>
+    new PendingWrite(recordKey, row, change, this.#committedWith(recordKey, counters));
+
+  newBatch(): RowBatch {
+    return new RowBatch(this.#createPending);
+  }
+
   /** Like `write`, but commits the rows of several keys atomically. */
-  writeAll({ writes, changes, counters }: RowBatch): MaybePromise<void> {
-    if (writes.length === 0) return undefined;
-    const heartbeat = writes.length < heartbeatMinItems ? noop : this.heartbeat;
-    const pendings = writes.map(({ recordKey, row, isNew, change, counters: own }) => {
+  writeAll({ pendings, additions, changes, counters }: RowBatch): MaybePromise<void> {
+    if (pendings.length === 0) return undefined;
+    const heartbeat = pendings.length < heartbeatMinItems ? noop : this.heartbeat;
+    for (const { recordKey, row } of additions) {
       heartbeat();
-      if (isNew) this.#registerNew(recordKey, row);
-      return new PendingWrite(recordKey, row, change, this.#committedWith(recordKey, own));
-    });
+      this.#registerNew(recordKey, row);
+    }
     const done = new Deferred<void>();
     done.expect(undefined);
     const failed = (error: unknown): void => {
@@ -506,8 +524,10 @@ export class RowStore implements RowSink<PendingWrite> {
 
 /** Maximum number of keys locked recursively before the stack is unwound. */
 const maxDepth = 100;
-/** `readFewMissing` blocks the node for at most one read per this many keys. */
+/** `peekerForBatch` blocks the node for at most one read per this many keys. */
 const keysPerSyncRead = 32;
+/** Limits the reads that are wasted on a batch whose rows are mostly on disk. */
+const keysCreditedInAdvance = 1024;
 
 const noChange: Hash64 = { low: 0, high: 0 };
 
