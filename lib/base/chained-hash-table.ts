@@ -88,8 +88,15 @@ export class ChainedHashTable<T extends HashTableItem<T>> {
   }
 
   #resize(length: number): void {
-    const items = this.#size === 0 ? [] : [...this];
+    const old = this.#buckets;
     this.#buckets = new Array<T | undefined>(length).fill(undefined);
-    for (const item of items) this.#link(item);
+    if (this.#size === 0) return;
+    for (let item of old) {
+      while (item !== undefined) {
+        const { next } = item;
+        this.#link(item);
+        item = next;
+      }
+    }
   }
 }

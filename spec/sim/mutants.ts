@@ -28,6 +28,26 @@ export const mutantRuns = 1000;
 
 export const mutants: readonly Mutant[] = [
   {
+    name: 'unsynced-frame-in-parts',
+    why: 'a part of a batch reaches the engine before the whole is synced in the log',
+    spec: 'spec/storage/engine/buffered-crashes.spec.ts',
+    edits: [
+      {
+        file: 'lib/storage/engine/log/object-buffer.ts',
+        find: 'end <= synced ?',
+        replace: 'end >= 0 ?',
+      },
+    ],
+  },
+  {
+    name: 'frame-flushed-after-first-part',
+    why: 'recovery skips a batch of which only a part has reached the engine',
+    spec: 'spec/storage/engine/buffered-crashes.spec.ts',
+    edits: [
+      { file: 'lib/storage/engine/log/buffer-flusher.ts', find: 'isLast ?', replace: 'true ?' },
+    ],
+  },
+  {
     name: 'forgotten-proposal',
     why: 'a bootstrapping member forgets the proposer of its ring when it restarts',
     only: 'bootstrap',

@@ -4,6 +4,9 @@
  * A row is skipped if a newer row for its key is already synced in the log, and a log segment is
  * deleted only after the engine has synced its contents. A crash or power failure therefore leaves
  * a consistent prefix: if a batch survives, so do all earlier ones, in the engine or the log.
+ *
+ * A large frame reaches the engine in parts, once it is synced in the log. The last part stores the frame
+ * number, so a crash in between replays the whole frame.
  */
 import { readU48, writeU48 } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
@@ -152,11 +155,15 @@ export class BufferFlusher {
       const to = this.#waiters[0]?.position ?? this.#buffer.end;
       const synced = Math.min(to, this.#synced);
       const {
-        changes,
+        parts,
         end,
         number = this.#frame,
       } = this.#buffer.nextFlushBatch(to, synced, this.#options.chunkBytes);
-      await this.#engine.batch([...changes, this.#flushedFrameRow(number)], false);
+      for (const { changes, isLast } of parts)
+        await this.#engine.batch(
+          isLast ? [...changes, this.#flushedFrameRow(number)] : changes,
+          false,
+        );
       this.#frame = number;
       this.#buffer.release(end);
       this.#notifyWaiters(end);

@@ -38,10 +38,20 @@ const keyWords = 11;
 /** Maximum number of entries prefetched per frame. Frames rarely have more (write-batch.ts). */
 const maxPrefetchEntries = 2048;
 
-/** The oldest frames in the buffer, to be flushed to the engine as one batch. */
-export interface FlushBatch {
+/** The changes that are written to the engine atomically. */
+export interface FlushPart {
   /** Views into the buffer, valid until `release` is called. */
   readonly changes: readonly RowChange[];
+  readonly isLast: boolean;
+}
+
+/** The oldest frames in the buffer, to be flushed to the engine and then released together. */
+export interface FlushBatch {
+  /**
+   * One part, unless a frame is large. Parts are created on demand, so that the objects for all rows of
+   * a large transaction never exist at once.
+   */
+  readonly parts: Iterable<FlushPart>;
   /** Buffer position just past the last frame. */
   readonly end: number;
   /**
@@ -257,21 +267,41 @@ export class ObjectBuffer {
    * overwritten before position `synced`, which must not exceed `to`.
    */
   nextFlushBatch(to: number, synced: number, bytes: number): FlushBatch {
-    const changes: RowChange[] = [];
+    const frames: number[] = [];
+    const end = this.#forEachFrame(Math.min(to, this.#start + bytes), (at) => frames.push(at));
+    const last = frames.at(-1);
+    // Only the log can complete a frame of which the engine has a part.
+    const partBytes = end <= synced ? 2 * bytes : Number.POSITIVE_INFINITY;
+    return {
+      parts: this.#partsOf(frames, synced, partBytes),
+      end,
+      number: last === undefined ? undefined : frameNumber(this.#bytes, last),
+    };
+  }
+
+  *#partsOf(frames: readonly number[], synced: number, partBytes: number): Iterable<FlushPart> {
     const syncedBytes = synced - this.#start;
     const startAt = this.#start % this.#size;
-    let number: number | undefined;
-    const end = this.#forEachFrame(Math.min(to, this.#start + bytes), (at, frameEnd) => {
-      number = frameNumber(this.#bytes, at);
+    let changes: RowChange[] = [];
+    let bytes = 0;
+    for (const at of frames) {
+      const frameEnd = at + this.#u32(at);
       for (let entry = at + frameHeaderBytes; entry < frameEnd; entry = this.#nextEntry(entry)) {
         const successor = this.#u32(entry + successorAt);
         const distance = (successor - 1) * 8 - startAt;
         const isSuccessorUnsynced =
           (distance < 0 ? distance + this.#size : distance) >= syncedBytes;
-        if (successor === 0 || isSuccessorUnsynced) changes.push(this.#changeAt(entry));
+        if (successor !== 0 && !isSuccessorUnsynced) continue;
+        if (bytes >= partBytes) {
+          yield { changes, isLast: false };
+          changes = [];
+          bytes = 0;
+        }
+        changes.push(this.#changeAt(entry));
+        bytes += this.#nextEntry(entry) - entry;
       }
-    });
-    return { changes, end, number };
+    }
+    yield { changes, isLast: true };
   }
 
   /** Drops everything before position `end` after it has been flushed to the engine. */
