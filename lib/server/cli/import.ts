@@ -112,7 +112,7 @@ async function loadSnapshots(tool: Tool, seed: Endpoint, flags: ImportFlags): Pr
   const selected = resolveSelection(flags);
   const ring = await tool.connectToRing();
   let options = await loadOptions(tool, ring, flags);
-  const source = await Source.open(tool, seed, selected, !flags.oneShard);
+  const source = await Source.open(tool, 'copy', seed, selected, !flags.oneShard);
   const counts: LoadCounts[] = [];
   for (const { endpoint, selection } of source.shards) {
     if (source.shards.length > 1)

@@ -69,31 +69,38 @@ export function openSourceLink(tool: Tool, { host, port, path, tls }: Endpoint):
   return link;
 }
 
+/** What the tool does with the source, as its error messages put it. */
+type Purpose = 'copy' | 'read';
+
 /** One server, or all masters of a cluster. */
 export class Source {
   readonly shards: readonly { readonly endpoint: Endpoint; readonly selection: KeySelection }[];
   readonly #tool: Tool;
+  readonly #purpose: Purpose;
   readonly #seed: Endpoint;
   readonly #view: ClusterView | undefined;
 
   /** Without `mayBeCluster`, the source is just the server at `seed`. */
   static async open(
     tool: Tool,
+    purpose: Purpose,
     seed: Endpoint,
     selection: KeySelection,
     mayBeCluster: boolean,
   ): Promise<Source> {
-    const view = mayBeCluster ? await inspect(tool, seed, undefined) : undefined;
-    return new Source(tool, seed, view, selection);
+    const view = mayBeCluster ? await inspect(tool, purpose, seed, undefined) : undefined;
+    return new Source(tool, purpose, seed, view, selection);
   }
 
   private constructor(
     tool: Tool,
+    purpose: Purpose,
     seed: Endpoint,
     view: ClusterView | undefined,
     selection: KeySelection,
   ) {
     this.#tool = tool;
+    this.#purpose = purpose;
     this.#seed = seed;
     this.#view = view;
     this.shards = view?.shards.map((shard) => ({
@@ -104,7 +111,7 @@ export class Source {
 
   /** Throws if slots have moved since the source was opened, which may have hidden keys. */
   async requireSameSlots(): Promise<void> {
-    if (this.#view !== undefined) await inspect(this.#tool, this.#seed, this.#view);
+    if (this.#view !== undefined) await inspect(this.#tool, this.#purpose, this.#seed, this.#view);
   }
 }
 
@@ -115,6 +122,7 @@ function endpointAt(seed: Endpoint, { host, port }: SourceAddress): Endpoint {
 
 async function inspect(
   tool: Tool,
+  purpose: Purpose,
   seed: Endpoint,
   earlier: ClusterView | undefined,
 ): Promise<ClusterView | undefined> {
@@ -126,6 +134,9 @@ async function inspect(
   } catch (error) {
     if (!(error instanceof SourceError)) throw error;
     const outcome = error instanceof ReshardingError ? 'failed' : 'connection';
-    throw new ToolError(`cannot read from ${formatEndpoint(seed)}: ${error.message}`, outcome);
+    throw new ToolError(
+      `cannot ${purpose} from ${formatEndpoint(seed)}: ${error.message}`,
+      outcome,
+    );
   }
 }

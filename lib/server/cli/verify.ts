@@ -99,7 +99,7 @@ async function verify(tool: Tool, url: string, flags: VerifyFlags): Promise<Tool
       hasFieldExpiry: await hasFieldExpiry(server),
     });
   const isCluster = (sourceInfo.get('redis_mode') ?? sourceInfo.get('server_mode')) === 'cluster';
-  const layout = await Source.open(tool, endpoint, selection, isCluster);
+  const layout = await Source.open(tool, 'read', endpoint, selection, isCluster);
   const shards = await Promise.all(
     layout.shards.map(async (shard) => {
       const server = shard.endpoint === endpoint ? source : await tool.connect(shard.endpoint);
