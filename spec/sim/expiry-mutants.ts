@@ -34,7 +34,13 @@ export const expiryMutants: readonly Mutant[] = [
     name: 'waitaof-skips-sync',
     why: 'WAITAOF counts copies without syncing them',
     spec: fields,
-    edits: [{ file: 'lib/commands/server/wait.ts', find: 'deps.disk.sync(),', replace: 'true,' }],
+    edits: [
+      {
+        file: 'lib/commands/server/wait.ts',
+        find: 'deps.disk.sync(),\n    isAlone',
+        replace: 'true,\n    isAlone',
+      },
+    ],
   },
   {
     name: 'reads-not-reported',
