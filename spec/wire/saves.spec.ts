@@ -79,6 +79,18 @@ describe('SAVE and DYN.LOAD', () => {
     expect(await sendAll(port, reads)).to.deep.equal(expected);
   });
 
+  it('save small keys that are read together with large ones', async () => {
+    const large = 'x'.repeat(5 * 1024 * 1024);
+    const small = Array.from({ length: 400 }, (_, at) => [`small${at}`, at]);
+    await sendAll(server().port, [
+      ['FLUSHALL'],
+      ['MSET', ...small.flat()],
+      ...[1, 2, 3].map((at) => ['SET', `large${at}`, large]),
+    ]);
+    const replies = await sendAll(server().port, [['SAVE'], ['FLUSHALL'], ['DYN.LOAD']]);
+    expect(replies).to.deep.equal(['OK', 'OK', 403]);
+  });
+
   it('load nothing from a corrupt file', async () => {
     const { port, dir } = server();
     await send(port, 'SET', 'text', 'v');

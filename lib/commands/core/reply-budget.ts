@@ -42,7 +42,7 @@ export class ReplyBudget {
     const admitted = this.admit(reply);
     // Replies of scripts and subscriptions can have shapes that the codec rejects.
     const isData = row.group !== 'scripting' && row.group !== 'pubsub';
-    if (before <= uncheckedBytes || !isData) return admitted;
+    if (before <= uncheckedBytes || !isData || isReadByServer(this.#call)) return admitted;
     const bytes = this.#bytes - before;
     if (bytes >= itemCount(admitted) * maxPackedItemBytes) return admitted;
     return new PackedReply(encodeReply(admitted, this.#call.deps.health.heartbeat), bytes);
@@ -57,6 +57,11 @@ export class ReplyBudget {
   finish(reply: Reply): Reply {
     return this.isExceeded ? oversizedReply : reply;
   }
+}
+
+/** True if a dump or an import on this node examines the replies. */
+function isReadByServer({ session }: CommandContext): boolean {
+  return session.id === 0 && !session.isRemote;
 }
 
 function maxBytesFor({ deps, session }: CommandContext): number {
