@@ -28,41 +28,83 @@ export function canTakeSnapshot(call: CommandContext, elements: KeyElements): bo
   return !elements.hasUnwrittenChanges;
 }
 
+export interface Piece {
+  readonly bytes: Buffer;
+  /** The position of the next piece, if there is any. */
+  readonly next: number | undefined;
+}
+
+/** A value that DYN.DUMP is returning in pieces. The first one has position 0. */
+export abstract class PieceTransfer {
+  readonly expireAtMs: number;
+
+  constructor(expireAtMs: number) {
+    this.expireAtMs = expireAtMs;
+  }
+
+  abstract read(position: number): Promise<Piece>;
+  abstract close(): void;
+}
+
+/** A fixed view of a range. A collection that is not paged is small, and is copied. */
+export class RangeReader {
+  readonly size: number;
+  readonly #view: IndexSnapshot | Element[];
+
+  /** A collection that is not paged is read in the order of its names. */
+  constructor(elements: KeyElements, range: SnapshotRange) {
+    this.size = range.to - range.from;
+    this.#view = elements.isPaged
+      ? elements.snapshot(range)
+      : // A write changes the element objects in place.
+        Array.from(elements.ranked('name').range(range.from, range.to), ({ name, value }) => ({
+          name,
+          value,
+        }));
+  }
+
+  /** Returns the elements of about one piece: a multiple of `multiple`, except at the end. */
+  async read(offset: number, multiple = 1): Promise<readonly Element[]> {
+    if (Array.isArray(this.#view)) return this.#view.slice(offset);
+    const elements = await this.#view.read(offset, pieceBytes, multiple).catch(toReadError);
+    if (elements === undefined) throw new RedisError(expiredCursorMessage);
+    return elements;
+  }
+
+  close(): void {
+    if (!Array.isArray(this.#view)) this.#view.close();
+  }
+}
+
+function toReadError(error: unknown): never {
+  if (!(error instanceof StoreError || error instanceof CodecError)) throw error;
+  throw new RedisError(`ERR the value could not be read; try again: ${error.message}`);
+}
+
 type PieceEncoder = (elements: readonly Element[], isLast: boolean) => Buffer;
 
-export class SnapshotTransfer {
-  readonly expireAtMs: number;
-  readonly #snapshot: IndexSnapshot;
+/** Its positions are offsets in the range. */
+export class SnapshotTransfer extends PieceTransfer {
+  readonly #elements: RangeReader;
   readonly #encode: PieceEncoder;
   readonly #multiple: number;
 
   /** Every piece but the last has a multiple of `multiple` elements. */
   constructor(elements: KeyElements, range: SnapshotRange, encode: PieceEncoder, multiple = 1) {
-    this.expireAtMs = elements.expireAtMs;
-    this.#snapshot = elements.snapshot(range);
+    super(elements.expireAtMs);
+    this.#elements = new RangeReader(elements, range);
     this.#encode = encode;
     this.#multiple = multiple;
   }
 
-  /** Returns the piece at an offset in the range, and the offset of the next one, if there is any. */
-  async read(offset: number): Promise<{ bytes: Buffer; next: number | undefined }> {
-    const elements = await this.#readElements(offset);
-    if (elements === undefined) throw new RedisError(expiredCursorMessage);
+  async read(offset: number): Promise<Piece> {
+    const elements = await this.#elements.read(offset, this.#multiple);
     const next = offset + elements.length;
-    const isLast = next >= this.#snapshot.size;
+    const isLast = next >= this.#elements.size;
     return { bytes: this.#encode(elements, isLast), next: isLast ? undefined : next };
   }
 
-  async #readElements(offset: number): Promise<readonly Element[] | undefined> {
-    try {
-      return await this.#snapshot.read(offset, pieceBytes, this.#multiple);
-    } catch (error) {
-      if (!(error instanceof StoreError || error instanceof CodecError)) throw error;
-      throw new RedisError(`ERR the value could not be read; try again: ${error.message}`);
-    }
-  }
-
   close(): void {
-    this.#snapshot.close();
+    this.#elements.close();
   }
 }

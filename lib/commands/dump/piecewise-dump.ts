@@ -12,6 +12,7 @@ import {
   encodeDump,
   writeCollectionHeader,
   writeElements,
+  writeStringHeader,
 } from '../../redis/rdb/dump.ts';
 import { RdbWriter } from '../../redis/rdb/rdb-writer.ts';
 import { entriesPerPack, writeStreamPack, writeStreamTrailer } from '../../redis/rdb/streams.ts';
@@ -22,25 +23,37 @@ import { anyElementsOf } from '../collections/elements.ts';
 import {
   canTakeSnapshot,
   estimatedBytes,
+  PieceTransfer,
   pieceBytes,
   SnapshotTransfer,
 } from '../collections/snapshot-transfer.ts';
 import type { Command, CommandContext, Handler } from '../core/command.ts';
 import { finalCursor, parseTransferCursor } from '../core/value-transfers.ts';
-import { isCollection, lookUpWhole } from '../keyspace/access.ts';
+import { isCollection, lookUpAny, lookUpWhole } from '../keyspace/access.ts';
 import { HashView } from '../keyspace/hash-view.ts';
 import { firstArgumentKey } from '../metadata/command-metadata.ts';
 import { argument, isKeyword } from '../protocol/arguments.ts';
 import { Stream, toStreamEntry } from '../stream/stream.ts';
 import { currentTransaction } from '../transactions/atomic-handler.ts';
 import { rdbTypeOf, streamTrailer, toRdbCollection, toRdbElements } from './contents.ts';
+import { SegmentTransfer } from './segment-transfer.ts';
 import { transferHandler } from './transfer-handler.ts';
 
 /** Returned in place of a large value, so that looking at many keys pins none of them. */
 const startCursor = 'start';
+const maxWholeBytes = 2 * pieceBytes;
 
 /** Returns the bytes before the elements, and the transfer of the rest. */
-function startDump(call: CommandContext, elements: KeyElements): [Buffer, SnapshotTransfer] {
+function startDump(
+  call: CommandContext,
+  key: Buffer,
+  elements: KeyElements,
+): [Buffer, PieceTransfer] {
+  const string = currentTransaction(call).segments(call.session.db, key);
+  if (string !== undefined) {
+    const header = Buffer.from(writeStringHeader(new RdbWriter(), string.length).finish());
+    return [header, new SegmentTransfer(elements, string)];
+  }
   const { size } = elements;
   const kind = rdbTypeOf(elements);
   const earliestMs = kind === 'hash' ? new HashView(call, elements).earliestExpiryMs : 0;
@@ -77,11 +90,13 @@ const dump: Handler = (call, args) => {
   const [key, cursor] = [argument(args, 1), argument(args, 2)];
   const isStart = isKeyword(cursor, startCursor);
   if (!isStart && !isKeyword(cursor, finalCursor)) return nextPiece(call, key, cursor);
-  return andThen(lookUpWhole(call, key), (current) => {
+  const string = currentTransaction(call).segments(call.session.db, key);
+  const isLongString = string !== undefined && string.length > maxWholeBytes;
+  return andThen((isLongString ? lookUpAny : lookUpWhole)(call, key), (current) => {
     if (current === undefined) return null;
     const { expireAtMs } = current;
     const elements = isCollection(current) ? anyElementsOf(call, key) : undefined;
-    if (elements && estimatedBytes(elements, elements.size) > 2 * pieceBytes)
+    if (elements && (isLongString || estimatedBytes(elements, elements.size) > maxWholeBytes))
       return isStart ? firstPiece(call, key, elements) : [startCursor, emptyBytes, expireAtMs];
     const value = elements
       ? toRdbCollection(call, elements)
@@ -95,7 +110,7 @@ function firstPiece(call: CommandContext, key: Buffer, elements: KeyElements): R
   if (!canTakeSnapshot(call, elements))
     throw new RedisError('TRYAGAIN the key has uncommitted changes; dump it outside a transaction');
   return currentTransaction(call).memoize('dump', () => {
-    const [header, transfer] = startDump(call, elements);
+    const [header, transfer] = startDump(call, key, elements);
     const id = call.deps.disk.transfers.add(databaseKeyId(call.session.db, key), transfer);
     const cursor = call.deps.disk.transfers.formatCursor({ id, position: 0 });
     return [cursor, header, transfer.expireAtMs];
@@ -106,7 +121,7 @@ function nextPiece(call: CommandContext, key: Buffer, cursor: Buffer): Reply {
   const txn = currentTransaction(call);
   const { transfers } = call.deps.disk;
   const { id, position } = parseTransferCursor(cursor);
-  const transfer = transfers.get(databaseKeyId(call.session.db, key), id, SnapshotTransfer);
+  const transfer = transfers.get(databaseKeyId(call.session.db, key), id, PieceTransfer);
   const { bytes, next } = txn.memoize(`piece ${id} ${position}`, () => transfer.read(position));
   if (next !== undefined)
     return [transfers.formatCursor({ id, position: next }), bytes, transfer.expireAtMs];

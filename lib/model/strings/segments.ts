@@ -67,12 +67,16 @@ export function findGeneration(source: SegmentSource): Generation | undefined {
     const name = last.slice(0, generationBytes);
     const anchor = source.get(name);
     if (anchor !== undefined) {
-      const lastIndex = last === name ? -1 : readU32(fromMapKeyPooled(last), generationBytes);
+      const lastIndex = last === name ? -1 : segmentIndexOf(last);
       return { name, segmentBytes: decodeAnchor(anchor), lastIndex };
     }
     end = ranked.rankOf({ name, value: '' });
   }
   return undefined;
+}
+
+export function segmentIndexOf(name: string): number {
+  return readU32(fromMapKeyPooled(name), generationBytes);
 }
 
 function decodeAnchor(anchor: string): number {
@@ -83,7 +87,7 @@ function decodeAnchor(anchor: string): number {
 }
 
 export class SegmentReader implements StringView {
-  protected readonly segmentBytes: number;
+  readonly segmentBytes: number;
   protected lastIndex: number;
   readonly #source: SegmentSource;
   readonly #generation: string;
@@ -101,6 +105,13 @@ export class SegmentReader implements StringView {
   get length(): number {
     const { lastIndex } = this;
     return lastIndex < 0 ? 0 : lastIndex * this.segmentBytes + this.segmentAt(lastIndex).length;
+  }
+
+  /** The ranks [from, to) of the segments among the source's names. The string must not be empty. */
+  get ranks(): { readonly from: number; readonly to: number } {
+    const ranked = this.#source.ranked('name');
+    const rankAfter = (name: string): number => ranked.rankOf({ name, value: '' }) + 1;
+    return { from: rankAfter(this.#generation), to: rankAfter(this.nameOf(this.lastIndex)) };
   }
 
   /** Returns a buffer of its own. */

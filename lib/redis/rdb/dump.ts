@@ -70,6 +70,11 @@ export function finishDump(writer: RdbWriter): Buffer {
   return Buffer.concat([body, crc64Of(body)]);
 }
 
+/** Writes what precedes the bytes of a string. */
+export function writeStringHeader(writer: RdbWriter, length: number): RdbWriter {
+  return writer.byte(codes.string).writeLength(length);
+}
+
 /** Writes the type and count of a collection. See `writeFields` for `earliestMs`. */
 export function writeCollectionHeader(
   writer: RdbWriter,

@@ -3,7 +3,7 @@
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { PlainValue } from '../../base/plain-value.ts';
 import type { Fold } from '../../model/counters/folding.ts';
-import type { SegmentLimits, StringView } from '../../model/strings/segments.ts';
+import type { SegmentLimits, SegmentReader } from '../../model/strings/segments.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { StagedRecord } from '../../storage/replica/staged-record.ts';
@@ -76,7 +76,7 @@ export class TransactionAttempt implements Transaction {
     return this.view.anyElements(db, key);
   }
 
-  segments(db: number, key: Buffer): StringView | undefined {
+  segments(db: number, key: Buffer): SegmentReader | undefined {
     return this.view.segments(db, key);
   }
 

@@ -14,7 +14,11 @@ import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { PlainValue } from '../../base/plain-value.ts';
 import type { Dot } from '../../model/causal/version-vector.ts';
 import type { Fold } from '../../model/counters/folding.ts';
-import type { SegmentedString, SegmentLimits, StringView } from '../../model/strings/segments.ts';
+import type {
+  SegmentedString,
+  SegmentLimits,
+  SegmentReader,
+} from '../../model/strings/segments.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { PointLookupMode } from '../../storage/replica/point-lookup.ts';
@@ -40,7 +44,7 @@ export interface Transaction {
   /** Opens a collection of any type. Returns undefined if the key is missing or holds a string. */
   anyElements(db: number, key: Buffer): KeyElements | undefined;
   /** Returns undefined if the key is remote, or holds anything but a string in segments. */
-  segments(db: number, key: Buffer): StringView | undefined;
+  segments(db: number, key: Buffer): SegmentReader | undefined;
   /**
    * Opens a string for writing `count` bytes at `offset`, or at its end, and splits it into segments
    * if that is worthwhile. Returns undefined if the edit must be applied as an `Update`.

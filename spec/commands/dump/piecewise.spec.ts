@@ -118,6 +118,58 @@ describe('DYN.DUMP and DYN.RESTORE', () => {
     expect(found).to.deep.equal({ type: 'list', items });
   });
 
+  const layouts = {
+    dense: Array.from({ length: 30 }, (_, at) => [at * 100_000, `${at}`.padEnd(100_000, 'x')]),
+    sparse: [
+      [3_000_001, 'end'],
+      [5, 'first'],
+      [512 * 1024 - 2, 'across'],
+    ],
+    'partly filled': Array.from({ length: 900 }, (_, at) => [
+      at * at * 9 + at * 1000,
+      `${at}`.padEnd((at * 37) % 5000, 'y'),
+    ]),
+  } as Record<string, [number, string][]>;
+
+  for (const [name, writes] of Object.entries(layouts)) {
+    it(`dump one instant of a ${name} string in bounded pieces, which can be retried`, async () => {
+      const ring = await new SimRing(2, { nodes: 3 }).bootstrap();
+      const bytes = Buffer.alloc(Math.max(...writes.map(([at, text]) => at + text.length)));
+      for (const [offset, text] of writes) {
+        await ring.run(0, 'SETRANGE', 'k', offset, text);
+        bytes.write(text, offset);
+      }
+      await ring.run(0, 'PEXPIREAT', 'k', 4e12);
+      const changes = [
+        ['SETRANGE', 'k', 2_000_000, 'new'],
+        ['SETRANGE', 'k', bytes.length - 2, 'longer'],
+        ['SET', 'k', 'replaced'],
+      ];
+      const read = async (cursor: string) => {
+        const args = ['DYN.DUMP', 'k', cursor].map((word) => Buffer.from(word));
+        const reply = await ring.time.run(ring.at(0).begin(ring.session(0), args));
+        const [next, piece, expireAtMs] = reply as [string, Buffer, number];
+        return { next: `${next}`, piece: Buffer.from(piece), expireAtMs };
+      };
+      const writer = new RdbWriter();
+      let cursor = '0';
+      do {
+        const { next, piece, expireAtMs } = await read(cursor);
+        expect(piece.length).to.be.at.most(512 * 1024);
+        expect(expireAtMs).to.equal(4e12);
+        writer.bytes(piece);
+        if (cursor.includes(':') && next !== '0') {
+          await ring.run(0, ...(changes.shift() ?? ['PING']));
+          await ring.time.advance(2000);
+          expect((await read(cursor)).piece.equals(piece)).to.equal(true);
+        }
+        cursor = next;
+      } while (cursor !== '0');
+      expect(changes).to.deep.equal([]);
+      expect(finishDump(writer).equals(encodeDump({ type: 'string', bytes }))).to.equal(true);
+    });
+  }
+
   for (const when of ['before', 'during']) {
     it(`continue on the same node if the coordinator is briefly silent ${when} the dump`, async () => {
       const ring = await new SimRing(2, { nodes: 3 }).bootstrap();
