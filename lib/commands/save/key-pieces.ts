@@ -91,6 +91,8 @@ async function* readLargeKey(
   let piece = await read(firstCursor);
   if (piece !== undefined) yield { begins: { db, ...piece }, bytes: piece.bytes };
   while (piece !== undefined && piece.cursor !== finalCursor) {
+    // A local read may complete without any I/O.
+    await yieldToEventLoop(call.deps.system.timers);
     piece = await read(piece.cursor);
     assert(piece !== undefined, 'a dump that has begun must outlive its key');
     yield { begins: undefined, bytes: piece.bytes };
