@@ -1,16 +1,17 @@
 /**
  * Measures how the cost of bulk operations grows with their size:
  *
- *   npm run bench:scaling [-- --nodes 3] [--only pattern] [--runs 3]
+ *   npm run bench:scaling [-- --nodes 3] [--only pattern] [--runs 8] [--repeats 1]
  *
- * Each operation is measured ten times in a row at one size, and once at ten times that size. Both
- * measurements thus process the same amount of data, and noise and deferred work weigh equally in them.
+ * Each run measures an operation at one size and at ten times that size. With `--repeats 10`, the
+ * smaller one runs ten times in a row and shares its fixed costs, such as the flush to LevelDB.
  * docs/reference/benchmarks.md explains the columns.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RawClient, type RawReply } from '../spec/support/raw-client.ts';
 import { RingProcess } from '../spec/support/ring-process.ts';
 import { parseOptions } from '../spec/support/script-options.ts';
+import { parsePositive } from './options.ts';
 import { cpuMicros } from './processes.ts';
 import { type Request, type ScalingCase, scalingCases } from './scaling-cases.ts';
 import { printRow } from './table.ts';
@@ -18,14 +19,18 @@ import { printRow } from './table.ts';
 const { values } = parseOptions(import.meta.url, {
   nodes: { type: 'string', default: '3' },
   only: { type: 'string', default: '' },
-  runs: { type: 'string', default: '3' },
+  runs: { type: 'string', default: '8' },
+  repeats: { type: 'string', default: '1' },
 });
+const runsPerCase = parsePositive('runs', values.runs);
+const repeats = parsePositive('repeats', values.repeats);
 const factor = 10;
 const pipelineDepth = 200;
 const probeIntervalMs = 10;
-/** A node flushes its write buffer after a second without writes. */
-const flushDelayMs = 1200;
+/** A node checks every second for a second without writes, and then flushes its write buffer. */
+const flushDelayMs = 2200;
 const samplePeriodMs = 200;
+const idleSamples = 7;
 /** The nodes count as quiet below this share of a core each. */
 const quietShare = 0.1;
 /** Owners confirm a tombstone within this time, and purge it after a grace period of 90 s. */
@@ -39,7 +44,6 @@ const probes = await Promise.all(ring.nodes.map(({ port }) => RawClient.connect(
 let keysUsed = 0;
 let idleShare = 0;
 try {
-  idleShare = Math.min(await measureLoad(2000), await measureLoad(2000));
   printRow(['operation', 'size', 'CPU ms', 'at 10x', 'ratio', 'wait ms']);
   for (const operation of scalingCases)
     if (new RegExp(values.only, 'i').test(operation.name)) printRow(await compareSizes(operation));
@@ -55,21 +59,36 @@ interface Cost {
   readonly waitMs: number;
 }
 
-/** Returns the table row of the run with the median ratio. */
+/**
+ * Returns a table row with the means of all runs. A median would be arbitrary, because a run either
+ * includes a full garbage collection or leaves it to a later one.
+ */
 async function compareSizes(operation: ScalingCase): Promise<string[]> {
   const { name, size, leavesTombstones } = operation;
+  const runs = leavesTombstones ? 1 : runsPerCase;
+  // The reaping of one small removal would be lost in the idle load.
+  const count = leavesTombstones ? factor : repeats;
   await warmUp(operation);
-  const runs: { small: Cost; large: Cost; ratio: number }[] = [];
-  while (runs.length < (leavesTombstones ? 1 : Number(values.runs))) {
-    const small = await measure(operation, size, factor);
+  idleShare = await measureIdleLoad();
+  let smallMs = 0;
+  let largeMs = 0;
+  let waitMs = 0;
+  for (let run = 0; run < runs; run += 1) {
+    smallMs += (await measure(operation, size, count)).cpuMs / runs;
     const large = await measure(operation, factor * size, 1);
-    runs.push({ small, large, ratio: large.cpuMs / small.cpuMs });
+    largeMs += large.cpuMs / runs;
+    waitMs = Math.max(waitMs, large.waitMs);
   }
-  const median = runs.toSorted((a, b) => a.ratio - b.ratio)[Math.floor(runs.length / 2)];
-  if (median === undefined) throw new Error('--runs must be at least 1');
-  const waitMs = Math.max(...runs.map(({ large }) => large.waitMs));
-  const times = [median.small.cpuMs, median.large.cpuMs].map((ms) => ms.toFixed(0));
-  return [name, String(size), ...times, median.ratio.toFixed(1), waitMs.toFixed(0)];
+  const times = [smallMs, largeMs].map((ms) => ms.toFixed(0));
+  return [name, String(size), ...times, (largeMs / smallMs).toFixed(1), waitMs.toFixed(0)];
+}
+
+/** Returns the median of several samples, which ignores work that the warm-up has left behind. */
+async function measureIdleLoad(): Promise<number> {
+  await settle();
+  const loads: number[] = [];
+  while (loads.length < idleSamples) loads.push(await measureLoad(1000));
+  return loads.toSorted((a, b) => a - b)[Math.floor(idleSamples / 2)] ?? 0;
 }
 
 async function warmUp(operation: ScalingCase): Promise<void> {
