@@ -251,6 +251,14 @@ export class ElementTracker {
     else if (supersedesElement(metaRow, row)) enqueue(this.#trimmed, meta);
   }
 
+  /** A peer that is behind may send tombstones that this node has already purged. */
+  #onTombstoneAdded(element: RecordKey, row: Buffer): void {
+    if (!this.#isRemoteWrite) return;
+    const meta = parentRecordKey(element);
+    const metaRow = this.#collectionRow(meta);
+    if (metaRow !== undefined && supersedesElement(metaRow, row)) enqueue(this.#trimmed, meta);
+  }
+
   /** Detects a collection that arrives in bulk, as in a partition transfer. */
   #countArrival(meta: RecordKey): void {
     const arrivals = this.#arrivals;
@@ -308,6 +316,7 @@ export class ElementTracker {
     // popped it may have been woken for a different element, so wake another client for that one.
     else if (row !== undefined && !this.#isRemoteWrite) this.onElement(recordKey, true);
     if (exists && !existed) this.#onElementAdded(recordKey, row as Buffer);
+    else if (row !== undefined && previous === undefined) this.#onTombstoneAdded(recordKey, row);
     if (exists || isFromTransaction || (!existed && row === undefined)) return;
     const meta = parentRecordKey(recordKey);
     const mayBeGone = existed || (this.collections.peek(meta)?.packs.length ?? 0) > 0;
