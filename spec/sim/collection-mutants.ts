@@ -356,4 +356,16 @@ export const collectionMutants: readonly Mutant[] = [
     spec: 'spec/sim/corruption.slow.spec.ts',
     edits: [{ file: 'lib/server/node/node.ts', find: 'replica.assumeLoss()', replace: '{}' }],
   },
+  {
+    name: 'repair-awaits-proposal',
+    why: 'the repair of a corrupt row waits for a proposal that cannot be applied without it',
+    spec: 'spec/sim/regressions.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/reads/record-repair.ts',
+        find: '{ skipsProposals: true }',
+        replace: '{}',
+      },
+    ],
+  },
 ];

@@ -113,6 +113,29 @@ describe('a corrupt string, with anti-entropy blocked', () => {
   });
 });
 
+describe('a transaction that writes a key whose row is corrupt on another owner', () => {
+  for (const damaged of [['{bank}from'], ['{bank}from', '{bank}to']]) {
+    it(`is applied once the rows are repaired, with ${damaged.length} damaged owners`, async () => {
+      const ring = await new SimRing(1, { nodes: 3 }).bootstrap();
+      const [coordinator = 0, ...others] = await ownersOf(ring, '{bank}');
+      await ring.run(0, 'MSET', '{bank}from', 10, '{bank}to', 0);
+      await restart(ring);
+      await ring.run(coordinator, 'INCR', '{bank}transfers');
+      for (const [at, name] of damaged.entries()) {
+        const isRecord = (key: Buffer): boolean =>
+          key.toString('latin1', 0, 1) === 'd' && key.includes(name);
+        expect(ring.at(others[at] as number).disk.flipBit(isRecord)).to.not.equal(undefined);
+      }
+      await ring.run(coordinator, 'MSET', '{bank}from', 7, '{bank}to', 3);
+      await ring.time.advance(70_000);
+      ring.crash(coordinator, 'process');
+      await ring.time.advance(3000);
+      for (const node of others)
+        expect(await ring.run(node, 'MGET', '{bank}from', '{bank}to')).to.deep.equal(['7', '3']);
+    });
+  }
+});
+
 describe('a member whose data directory was started twice', () => {
   const { trustAgain } = MemberAddresses.prototype;
   afterEach(() => {

@@ -75,6 +75,8 @@ export interface QuorumReadOptions {
   readonly source?: number | undefined;
   /** Overrides `quorum-strict`. */
   readonly strict?: boolean | undefined;
+  /** Set if no client sees the result, so that the read need not wait for open proposals. */
+  readonly skipsProposals?: boolean | undefined;
 }
 
 export class QuorumRead extends OwnerQuery {
@@ -83,7 +85,7 @@ export class QuorumRead extends OwnerQuery {
   readonly #deps: QuorumReadDeps;
   readonly #recordKey: RecordKey;
   readonly #tracker: ReadQuorumTracker;
-  readonly #strict: boolean | undefined;
+  readonly #options: QuorumReadOptions;
   readonly #countsOnlyOwners: boolean;
   readonly #startedAtMs: number;
   /** Members whose full record was requested because their version differs. */
@@ -112,7 +114,7 @@ export class QuorumRead extends OwnerQuery {
     this.#recordKey = recordKey;
     this.#tracker = new ReadQuorumTracker(r, (record) => recordDigest(record, deps.mac));
     this.#startedAtMs = options.startedAtMs ?? deps.system.clock.monotonicMs();
-    this.#strict = options.strict;
+    this.#options = options;
     this.#countsOnlyOwners = onlyOwners;
   }
 
@@ -185,7 +187,8 @@ export class QuorumRead extends OwnerQuery {
 
   /** Without a majority, an open proposal would never end. */
   #awaitsProposals(): boolean {
-    return this.#countsOnlyOwners && 2 * this.needed > this.owners.length;
+    const isMajority = this.#countsOnlyOwners && 2 * this.needed > this.owners.length;
+    return isMajority && this.#options.skipsProposals !== true;
   }
 
   #query(member: number, mode: ReadMode, version: Buffer): void {
@@ -315,10 +318,10 @@ export class QuorumRead extends OwnerQuery {
     const isMoved = this.#deps.ring.readLayout.version !== this.layout;
     const mayUseHints =
       this.#countsOnlyOwners &&
-      !countsOnlyOwners(this.#deps, this.#recordKey, this.#strict, needed);
+      !countsOnlyOwners(this.#deps, this.#recordKey, this.#options.strict, needed);
     if (isMoved || mayUseHints) {
       const startedAtMs = isMoved ? undefined : this.#startedAtMs;
-      const retryOptions = { source: this.source, strict: this.#strict, startedAtMs };
+      const retryOptions = { ...this.#options, source: this.source, startedAtMs };
       this.outcome.resolveWith(() =>
         new QuorumRead(this.#deps, this.#recordKey, needed, retryOptions).start(),
       );

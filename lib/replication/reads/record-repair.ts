@@ -65,7 +65,8 @@ export async function repairCorruptRecord(
   // copy available.
   if (ring.countUp(ring.ownersOf(recordKey.slot)) > needed) replica.rows.uncache(recordKey);
   try {
-    await new QuorumRead(deps, recordKey, needed).start();
+    // A proposal that writes the corrupt row cannot be applied until this repair has finished.
+    await new QuorumRead(deps, recordKey, needed, { skipsProposals: true }).start();
     return true;
   } catch {
     return false;
