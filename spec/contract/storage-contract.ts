@@ -207,6 +207,7 @@ export function storageContract(name: string, make: () => Promise<StorageHarness
       expect(await harness.run(files.read('name'))).to.equal(undefined);
       await harness.run(files.write('name', Buffer.from('a longer content'), true));
       await harness.run(files.write('name', Buffer.from('short'), false));
+      await harness.run(files.sync('name'));
       expect((await harness.run(files.read('name')))?.toString()).to.equal('short');
       await harness.run(files.remove('name'));
       await harness.run(files.remove('name'));

@@ -70,6 +70,13 @@ export class SimFiles implements DataFiles {
     for (let at = 0; at < whole.length; at += bytes) yield whole.subarray(at, at + bytes);
   }
 
+  async sync(name: string): Promise<void> {
+    await this.#disk.wait();
+    const log = this.#logs.get(name);
+    if (log !== undefined) log.synced = log.appended.length;
+    this.#durable.delete(name);
+  }
+
   async rename(name: string, to: string): Promise<void> {
     await this.#disk.wait();
     const file = this.#files.get(name);

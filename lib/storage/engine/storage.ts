@@ -156,6 +156,8 @@ export interface DataFiles {
   readChunks(name: string, bytes: number): AsyncIterable<Buffer>;
   /** Replaces the file atomically. With `sync`, the new contents are durable on return. */
   write(name: string, bytes: Buffer, sync: boolean): Promise<void>;
+  /** Makes an existing file durable, even if another process wrote it. */
+  sync(name: string): Promise<void>;
   /** Renames a file, replacing any file named `to`. The rename is durable on return. */
   rename(name: string, to: string): Promise<void>;
   /** Removes a file if it exists. The removal is durable on return. */

@@ -7,6 +7,7 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { mapKey } from '../../../lib/base/bytes.ts';
 import { noop } from '../../../lib/base/maybe-promise.ts';
+import { sleepFor } from '../../../lib/base/runtime/interfaces.ts';
 import { BufferedStorage } from '../../../lib/storage/engine/log/buffered-storage.ts';
 import type { Cursor, OpenResult, RowChange } from '../../../lib/storage/engine/storage.ts';
 import { SimStorage } from '../../sim/sim-storage.ts';
@@ -51,6 +52,18 @@ class Model {
     this.#random = this.time.stream('model');
     this.disk = new LossReportingDisk(this.time.timers(), this.time.random);
     this.#storage = this.#createStorage();
+  }
+
+  /** Lets the deletion of a log segment overlap with later writes and crashes. */
+  slowDownRemovals(): void {
+    const { files } = this.disk;
+    const remove = files.remove.bind(files);
+    files.remove = async (name) => {
+      const generation = this.#generation;
+      await sleepFor(this.time.timers(), this.below(200));
+      if (generation === this.#generation) await remove(name);
+      else await new Promise(noop);
+    };
   }
 
   below(count: number): number {
@@ -184,6 +197,7 @@ describe('BufferedStorage crash recovery', () => {
     await fc.assert(
       fc.asyncProperty(fc.nat(2 ** 31), async (seed) => {
         const model = new Model(seed);
+        if (seed % 2 === 0) model.slowDownRemovals();
         for (let generation = 0; generation < 5; generation += 1) {
           await model.start();
           for (let step = 5 + model.below(60); step > 0; step -= 1) {
@@ -197,7 +211,21 @@ describe('BufferedStorage crash recovery', () => {
         }
         await model.start();
       }),
-      { numRuns: 100 },
+      { numRuns: 400 },
+    );
+  });
+
+  it('survives a crash during the replay of a log that was never synced', async () => {
+    await fc.assert(
+      fc.asyncProperty(fc.nat(2 ** 31), async (seed) => {
+        const model = new Model(seed);
+        await model.start();
+        for (let count = 0; count < 4; count += 1) await model.write(false);
+        await model.end('process');
+        await model.crashDuringStart();
+        await model.start();
+      }),
+      { numRuns: 1000 },
     );
   });
 });

@@ -200,6 +200,15 @@ export class DiskFiles implements DataFiles {
     }
   }
 
+  async sync(name: string): Promise<void> {
+    try {
+      await syncPath(join(this.#directory, name));
+      await syncDirectory(this.#directory);
+    } catch (error) {
+      throw toStoreError(error);
+    }
+  }
+
   async rename(name: string, to: string): Promise<void> {
     try {
       await rename(join(this.#directory, name), join(this.#directory, to));

@@ -137,6 +137,7 @@ export class BufferedStorage implements Storage {
           if (this.#state !== undefined && this.#writing === undefined) onFailure(error);
         },
       });
+      if (canFlush) await log.syncRecovered();
       await replay(frames, buffer, flusher);
       if (canFlush) {
         await flusher.flushed();
@@ -165,7 +166,12 @@ export class BufferedStorage implements Storage {
         () => false,
       );
       await flusher.stop(new StoreError('closed'));
-      if (isEmpty) await this.#engine.sync().then(() => log.removeAll(), noop);
+      // Segments that cannot be deleted now are deleted by the next recovery.
+      if (isEmpty)
+        await this.#engine
+          .sync()
+          .then(() => log.removeAll())
+          .catch(noop);
       await log.close();
     }
     await this.#engine.close();

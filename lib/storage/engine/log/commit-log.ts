@@ -61,6 +61,7 @@ export class CommitLog {
   readonly #fileBytes: number;
   readonly #segments: Segment[] = [];
   #recoveredNames: readonly string[] = [];
+  #lastRemoval: Promise<void> | undefined;
   #filesCount = 0;
   #last = 0;
   #synced = 0;
@@ -93,6 +94,14 @@ export class CommitLog {
     return engineLostData
       ? { ...recovered, frames: [...framesUpTo(flushed, files), ...recovered.frames] }
       : recovered;
+  }
+
+  /**
+   * Must precede the replay. The previous process may have left frames in the page cache, and a power
+   * failure during the replay would lose them after the engine has come to depend on them.
+   */
+  async syncRecovered(): Promise<void> {
+    for (const name of this.#recoveredNames) await this.#files.sync(name);
   }
 
   /**
@@ -157,14 +166,19 @@ export class CommitLog {
     while (this.canTrim(number)) await this.#removeOldest();
   }
 
+  /** Also waits for a segment that `trim` is deleting. */
   async removeAll(): Promise<void> {
     while (this.#segments.length > 0) await this.#removeOldest();
+    await this.#lastRemoval;
   }
 
-  async #removeOldest(): Promise<void> {
-    const oldest = this.#segments.shift();
-    await oldest?.file.close();
-    if (oldest !== undefined) await this.#files.remove(oldest.name);
+  /** Deletes the segments in order. After a failure, the log must be recovered again. */
+  #removeOldest(): Promise<void> {
+    const { file, name } = this.#segments.shift() as Segment;
+    this.#lastRemoval = Promise.all([this.#lastRemoval, file.close()]).then(() =>
+      this.#files.remove(name),
+    );
+    return this.#lastRemoval;
   }
 
   async close(): Promise<void> {
