@@ -33,9 +33,21 @@ export const mutants: readonly Mutant[] = [
     spec: 'spec/storage/engine/buffered-crashes.spec.ts',
     edits: [
       {
-        file: 'lib/storage/engine/log/object-buffer.ts',
-        find: 'end <= synced ?',
-        replace: 'end >= 0 ?',
+        file: 'lib/storage/engine/log/buffer-flusher.ts',
+        find: 'if (isLarge && end > this.#synced) await this.sync();',
+        replace: 'if (isLarge) this.#synced = Math.max(this.#synced, end);',
+      },
+    ],
+  },
+  {
+    name: 'recovered-log-not-synced',
+    why: 'recovery relies on frames that are only in the page cache',
+    spec: 'spec/storage/engine/buffered-crashes.spec.ts',
+    edits: [
+      {
+        file: 'lib/storage/engine/log/buffered-storage.ts',
+        find: 'if (canFlush) await log.syncRecovered();',
+        replace: '',
       },
     ],
   },
@@ -44,7 +56,23 @@ export const mutants: readonly Mutant[] = [
     why: 'recovery skips a batch of which only a part has reached the engine',
     spec: 'spec/storage/engine/buffered-crashes.spec.ts',
     edits: [
-      { file: 'lib/storage/engine/log/buffer-flusher.ts', find: 'isLast ?', replace: 'true ?' },
+      {
+        file: 'lib/storage/engine/log/buffer-flusher.ts',
+        find: 'frame ?? number',
+        replace: 'number',
+      },
+    ],
+  },
+  {
+    name: 'oversized-batch-overtakes-trim',
+    why: 'an oversized batch is stored while a log segment with older rows still exists',
+    spec: 'spec/storage/engine/buffered-crashes.spec.ts',
+    edits: [
+      {
+        file: 'lib/storage/engine/log/commit-log.ts',
+        find: 'await this.#lastRemoval;',
+        replace: '',
+      },
     ],
   },
   {

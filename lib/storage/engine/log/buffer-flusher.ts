@@ -148,22 +148,22 @@ export class BufferFlusher {
   }
 
   async #flush(): Promise<void> {
+    const { chunkBytes } = this.#options;
     // Syncing first lets more overwritten rows be skipped, but is not worth delaying a waiting
     // caller.
     if (this.#waiters.length === 0) await this.sync();
     while (this.#buffer.start < this.#target && this.#failure === undefined) {
       const to = this.#waiters[0]?.position ?? this.#buffer.end;
       const synced = Math.min(to, this.#synced);
-      const {
-        parts,
-        end,
-        number = this.#frame,
-      } = this.#buffer.nextFlushBatch(to, synced, this.#options.chunkBytes);
-      for (const { changes, isLast } of parts)
-        await this.#engine.batch(
-          isLast ? [...changes, this.#flushedFrameRow(number)] : changes,
-          false,
-        );
+      const batch = this.#buffer.nextFlushBatch(to, synced, chunkBytes);
+      const { end, number = this.#frame } = batch;
+      const isLarge = end - this.#buffer.start > 2 * chunkBytes;
+      // Only the log can complete a frame of which the engine has a part.
+      if (isLarge && end > this.#synced) await this.sync();
+      for (const { changes, frame } of batch.parts(
+        isLarge ? chunkBytes / 4 : Number.POSITIVE_INFINITY,
+      ))
+        await this.#engine.batch([...changes, this.#flushedFrameRow(frame ?? number)], false);
       this.#frame = number;
       this.#buffer.release(end);
       this.#notifyWaiters(end);

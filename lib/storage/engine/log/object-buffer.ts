@@ -42,16 +42,20 @@ const maxPrefetchEntries = 2048;
 export interface FlushPart {
   /** Views into the buffer, valid until `release` is called. */
   readonly changes: readonly RowChange[];
-  readonly isLast: boolean;
+  /**
+   * Set on all parts but the last: the frame after which a recovery must start. It precedes the
+   * engine's own position if old frames are being replayed.
+   */
+  readonly frame?: number;
 }
 
 /** The oldest frames in the buffer, to be flushed to the engine and then released together. */
 export interface FlushBatch {
   /**
-   * One part, unless a frame is large. Parts are created on demand, so that the objects for all rows of
-   * a large transaction never exist at once.
+   * Returns the changes in parts of about `partBytes`. Parts are created on demand, so that the objects
+   * for all rows of a large transaction never exist at once.
    */
-  readonly parts: Iterable<FlushPart>;
+  parts(partBytes: number): Iterable<FlushPart>;
   /** Buffer position just past the last frame. */
   readonly end: number;
   /**
@@ -270,10 +274,8 @@ export class ObjectBuffer {
     const frames: number[] = [];
     const end = this.#forEachFrame(Math.min(to, this.#start + bytes), (at) => frames.push(at));
     const last = frames.at(-1);
-    // Only the log can complete a frame of which the engine has a part.
-    const partBytes = end <= synced ? 2 * bytes : Number.POSITIVE_INFINITY;
     return {
-      parts: this.#partsOf(frames, synced, partBytes),
+      parts: (partBytes) => this.#partsOf(frames, synced, partBytes),
       end,
       number: last === undefined ? undefined : frameNumber(this.#bytes, last),
     };
@@ -293,7 +295,7 @@ export class ObjectBuffer {
           (distance < 0 ? distance + this.#size : distance) >= syncedBytes;
         if (successor !== 0 && !isSuccessorUnsynced) continue;
         if (bytes >= partBytes) {
-          yield { changes, isLast: false };
+          yield { changes, frame: frameNumber(this.#bytes, frames[0] as number) - 1 };
           changes = [];
           bytes = 0;
         }
@@ -301,7 +303,7 @@ export class ObjectBuffer {
         bytes += this.#nextEntry(entry) - entry;
       }
     }
-    yield { changes, isLast: true };
+    yield { changes };
   }
 
   /** Drops everything before position `end` after it has been flushed to the engine. */
