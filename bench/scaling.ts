@@ -1,10 +1,10 @@
 /**
  * Measures how the cost of bulk operations grows with their size:
  *
- *   npm run bench:scaling [-- --nodes 3] [--only pattern] [--runs 8] [--repeats 1]
+ *   npm run bench:scaling [-- --nodes 3] [--only pattern] [--runs 5]
  *
- * Each run measures an operation at one size and at ten times that size. With `--repeats 10`, the
- * smaller one runs ten times in a row and shares its fixed costs, such as the flush to LevelDB.
+ * Each run measures an operation ten times in a row at one size, and once at ten times that size. A
+ * single small one would cost no more than the variation of the nodes' idle load.
  * docs/reference/benchmarks.md explains the columns.
  */
 import { setTimeout as delay } from 'node:timers/promises';
@@ -19,11 +19,9 @@ import { printRow } from './table.ts';
 const { values } = parseOptions(import.meta.url, {
   nodes: { type: 'string', default: '3' },
   only: { type: 'string', default: '' },
-  runs: { type: 'string', default: '8' },
-  repeats: { type: 'string', default: '1' },
+  runs: { type: 'string', default: '5' },
 });
 const runsPerCase = parsePositive('runs', values.runs);
-const repeats = parsePositive('repeats', values.repeats);
 const factor = 10;
 const pipelineDepth = 200;
 const probeIntervalMs = 10;
@@ -66,15 +64,13 @@ interface Cost {
 async function compareSizes(operation: ScalingCase): Promise<string[]> {
   const { name, size, leavesTombstones } = operation;
   const runs = leavesTombstones ? 1 : runsPerCase;
-  // The reaping of one small removal would be lost in the idle load.
-  const count = leavesTombstones ? factor : repeats;
   await warmUp(operation);
   idleShare = await measureIdleLoad();
   let smallMs = 0;
   let largeMs = 0;
   let waitMs = 0;
   for (let run = 0; run < runs; run += 1) {
-    smallMs += (await measure(operation, size, count)).cpuMs / runs;
+    smallMs += (await measure(operation, size, factor)).cpuMs / runs;
     const large = await measure(operation, factor * size, 1);
     largeMs += large.cpuMs / runs;
     waitMs = Math.max(waitMs, large.waitMs);
@@ -83,8 +79,9 @@ async function compareSizes(operation: ScalingCase): Promise<string[]> {
   return [name, String(size), ...times, (largeMs / smallMs).toFixed(1), waitMs.toFixed(0)];
 }
 
-/** Returns the median of several samples, which ignores work that the warm-up has left behind. */
+/** Measures an empty ring, because the warm-up leaves tombstones that keep the reaper working. */
 async function measureIdleLoad(): Promise<number> {
+  await removeAllData();
   await settle();
   const loads: number[] = [];
   while (loads.length < idleSamples) loads.push(await measureLoad(1000));
@@ -96,14 +93,18 @@ async function warmUp(operation: ScalingCase): Promise<void> {
     for (const requests of await prepare(operation, size, 1)) await sendAll(requests);
 }
 
+async function removeAllData(): Promise<void> {
+  await sendAll([['FLUSHALL']]);
+  while ((await sumOfInfo('records')) > 0) await delay(samplePeriodMs);
+}
+
 /** Replaces all data by that of `count` operations, and returns the requests of each. */
 async function prepare(
   operation: ScalingCase,
   size: number,
   count: number,
 ): Promise<(readonly Request[])[]> {
-  await sendAll([['FLUSHALL']]);
-  while ((await sumOfInfo('records')) > 0) await delay(samplePeriodMs);
+  await removeAllData();
   const operations: (readonly Request[])[] = [];
   for (let done = 0; done < count; done += 1) {
     if (done === 0 || !operation.isRepeatable) {
