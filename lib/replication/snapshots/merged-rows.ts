@@ -59,7 +59,10 @@ class RowStream {
   }
 }
 
-/** Yields the rows from the data key `from` on, in key order and in batches of about a page. */
+/** A batch is stored in one tick, during which clients wait. */
+const maxBatchRows = 128;
+
+/** Yields the rows from the data key `from` on, in key order. */
 export async function* mergeStreams(
   readers: readonly PageReader[],
   from: Buffer,
@@ -70,7 +73,8 @@ export async function* mergeStreams(
     streams = streams.filter(({ head }) => head !== undefined);
     if (streams.length === 0) return;
     const rows: MergedRow[] = [];
-    while (streams.every(({ head }) => head !== undefined)) rows.push(takeLowest(streams));
+    while (rows.length < maxBatchRows && streams.every(({ head }) => head !== undefined))
+      rows.push(takeLowest(streams));
     yield rows;
   }
 }

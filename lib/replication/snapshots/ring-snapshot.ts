@@ -85,8 +85,11 @@ export class RingSnapshot {
 
   async #take(): Promise<void> {
     const { isSingleNode, ring, system } = this.#deps;
-    const layout = ring.version;
     const pauses = !isSingleNode();
+    // A transaction waits for several members, so they do not all flush at once.
+    for (const member of pauses ? this.#members : [])
+      await this.#call(member, 'flush').catch(ignoreTransient);
+    const layout = ring.version;
     this.#owners = ownersBySlot(ring);
     if (pauses) await Promise.all(this.#members.map((member) => this.#call(member, 'pause')));
     this.takenAtMs = expiryTimeMs(system.clock);

@@ -16,7 +16,7 @@ import type { PeerId } from '../../cluster/transport/transport.ts';
 import { FlushTimestamps } from '../../storage/records/flush-timestamps.ts';
 
 /** The position of each operation is its code. */
-const operations = ['pause', 'take', 'resume', 'read', 'renew', 'release'] as const;
+const operations = ['pause', 'take', 'resume', 'read', 'renew', 'release', 'flush'] as const;
 const nodeIdBytes = 20;
 /** Bounds the work that a reply can cause. A node has one stream for each other member at most. */
 const maxStreams = 4096;

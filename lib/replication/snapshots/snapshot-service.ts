@@ -67,6 +67,8 @@ export class SnapshotService {
     if (this.#isStopped) throw new RedisError('ERR the node is shutting down');
     const request = decodeSnapshotRequest(body);
     switch (request.op) {
+      case 'flush':
+        return this.#flush();
       case 'pause':
         return this.#pauseWrites(request.id);
       case 'take':
@@ -88,6 +90,12 @@ export class SnapshotService {
     this.#isStopped = true;
     this.#endPause();
     for (const id of this.#held.keys()) this.#release(id);
+  }
+
+  /** A view flushes the write buffer. Doing most of that beforehand shortens the pause. */
+  async #flush(): Promise<Buffer> {
+    await this.#deps.store.snapshot().close();
+    return emptyBytes;
   }
 
   /** Replies once every write that has passed the gate is complete. */
