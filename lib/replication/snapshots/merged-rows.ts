@@ -59,7 +59,7 @@ class RowStream {
   }
 }
 
-/** A batch is stored in one tick, during which clients wait. */
+/** Limits how long storing one batch blocks the event loop. */
 const maxBatchRows = 128;
 
 /** Yields the rows from the data key `from` on, in key order. */

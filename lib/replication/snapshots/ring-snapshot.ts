@@ -86,7 +86,7 @@ export class RingSnapshot {
   async #take(): Promise<void> {
     const { isSingleNode, ring, system } = this.#deps;
     const pauses = !isSingleNode();
-    // A transaction waits for several members, so they do not all flush at once.
+    // Flush one member at a time, because a transaction is delayed by every busy member it involves.
     for (const member of pauses ? this.#members : [])
       await this.#call(member, 'flush').catch(ignoreTransient);
     const layout = ring.version;

@@ -92,7 +92,7 @@ export class SnapshotService {
     for (const id of this.#held.keys()) this.#release(id);
   }
 
-  /** A view flushes the write buffer. Doing most of that beforehand shortens the pause. */
+  /** Flushes the write buffer, so that little is left to flush when the snapshot is taken. */
   async #flush(): Promise<Buffer> {
     await this.#deps.store.snapshot().close();
     return emptyBytes;

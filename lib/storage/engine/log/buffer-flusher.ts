@@ -158,7 +158,7 @@ export class BufferFlusher {
       const batch = this.#buffer.nextFlushBatch(to, synced, chunkBytes);
       const { end, number = this.#frame } = batch;
       const isLarge = end - this.#buffer.start > 2 * chunkBytes;
-      // Only the log can complete a frame of which the engine has a part.
+      // Sync before splitting: after a crash, recovery needs the log to finish a partly flushed frame.
       if (isLarge && end > this.#synced) await this.sync();
       for (const { changes, frame } of batch.parts(
         isLarge ? chunkBytes / 4 : Number.POSITIVE_INFINITY,

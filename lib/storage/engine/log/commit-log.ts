@@ -172,7 +172,7 @@ export class CommitLog {
     await this.#lastRemoval;
   }
 
-  /** Deletes the segments in order. After a failure, the log must be recovered again. */
+  /** Deletes the oldest segment once earlier deletions have finished. Fails if one of them failed. */
   #removeOldest(): Promise<void> {
     const { file, name } = this.#segments.shift() as Segment;
     this.#lastRemoval = Promise.all([this.#lastRemoval, file.close()]).then(() =>

@@ -43,8 +43,8 @@ export interface FlushPart {
   /** Views into the buffer, valid until `release` is called. */
   readonly changes: readonly RowChange[];
   /**
-   * Set on all parts but the last: the frame after which a recovery must start. It precedes the
-   * engine's own position if old frames are being replayed.
+   * The frame number to record as flushed with this part, so that recovery replays the whole batch.
+   * Omitted on the last part, which records the batch's own number.
    */
   readonly frame?: number;
 }
