@@ -27,11 +27,15 @@ export class UnreplicatedTransactions {
   /** Tracks the slots of an accepted proposal until it is applied or dropped. */
   trackSlots(slots: readonly number[], shown: Deferred<void>): void {
     const distinct = new Set(slots);
-    for (const slot of distinct) this.#bySlot.set(slot, [...(this.#bySlot.get(slot) ?? []), shown]);
+    // A proposal can have thousands of slots. Those without another proposal share this list.
+    const alone = [shown];
+    for (const slot of distinct)
+      this.#bySlot.set(slot, this.#bySlot.get(slot)?.concat(alone) ?? alone);
     shown.listen(() => {
       for (const slot of distinct) {
-        const others = this.#bySlot.get(slot)?.filter((other) => other !== shown) ?? [];
-        if (others.length === 0) this.#bySlot.delete(slot);
+        const all = this.#bySlot.get(slot);
+        const others = all === alone ? undefined : all?.filter((other) => other !== shown);
+        if (others === undefined || others.length === 0) this.#bySlot.delete(slot);
         else this.#bySlot.set(slot, others);
       }
     }, noop);

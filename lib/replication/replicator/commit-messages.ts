@@ -12,7 +12,7 @@
 import { appendItem } from '../../base/arrays.ts';
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
-import { pooledCopy } from '../../base/bytes.ts';
+import { pooledCopy, view } from '../../base/bytes.ts';
 import { heartbeatMinItems } from '../../base/heartbeat-thresholds.ts';
 import { noop } from '../../base/maybe-promise.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
@@ -58,11 +58,34 @@ export function bytesOf(record: OutgoingRecord): Buffer {
   return 'row' in record ? encodedRecordInRow(record.row) : record.bytes;
 }
 
-export interface CommittedRecord {
+export class CommittedRecord {
   readonly flushTimestamp: Timestamp;
   readonly recordKey: RecordKey;
-  /** The encoded record, as a view of the message. */
-  readonly bytes: Buffer;
+  readonly #message: Buffer;
+  readonly #start: number;
+  readonly #end: number;
+
+  constructor(
+    flushTimestamp: Timestamp,
+    recordKey: RecordKey,
+    message: Buffer,
+    start: number,
+    end: number,
+  ) {
+    this.flushTimestamp = flushTimestamp;
+    this.recordKey = recordKey;
+    this.#message = message;
+    this.#start = start;
+    this.#end = end;
+  }
+
+  /**
+   * The encoded record, as a view of the message. It is created on demand, because the garbage
+   * collector would have to copy the views of a large transaction.
+   */
+  get bytes(): Buffer {
+    return view(this.#message, this.#start, this.#end);
+  }
 }
 
 export interface CommittedTransaction extends CommitHeader {
@@ -132,14 +155,13 @@ export function decodeCommits(
       const keyBytes = reader.varint();
       const keyAt = reader.skip(keyBytes);
       const recordBytes = reader.varint();
-      if (isWanted?.(slotOfKey(body, keyAt)) === false) reader.skip(recordBytes);
-      else {
-        const recordKey = validateRecordKey(reader, pooledCopy(body, keyAt, keyAt + keyBytes));
-        const previous = records.at(-1);
-        if (previous !== undefined) shareParentKey(recordKey, previous.recordKey);
-        const record = { flushTimestamp, recordKey, bytes: reader.bytes(recordBytes) };
-        records = appendItem(records, record);
-      }
+      const at = reader.skip(recordBytes);
+      if (isWanted?.(slotOfKey(body, keyAt)) === false) continue;
+      const recordKey = validateRecordKey(reader, pooledCopy(body, keyAt, keyAt + keyBytes));
+      const previous = records.at(-1);
+      if (previous !== undefined) shareParentKey(recordKey, previous.recordKey);
+      const record = new CommittedRecord(flushTimestamp, recordKey, body, at, at + recordBytes);
+      records = appendItem(records, record);
     }
     if (records.length === 0) continue;
     const reportsUnseen = (flags & commitFlags.reportsUnseen) !== 0;

@@ -76,9 +76,11 @@ export class WriteBatch {
     for (const waiter of this.waiters) waiter.reject(error);
   }
 
-  #include({ key, row, previous }: StoreChange): void {
+  #include(change: StoreChange): void {
+    const { key, row, previous } = change;
     // Omit `previous` so that the batch does not keep the old row in memory.
-    this.changes.push({ key, row });
+    const kept: StoreChange = previous === undefined ? change : { key, row, previous: undefined };
+    this.changes.push(kept);
     if (key[0] === keyFamilies.expires && row !== undefined)
       this.firstExpiryMs = Math.min(this.firstExpiryMs, cleanupIndexTime(key));
     if (!isDataOrHintKey(key)) return;

@@ -155,9 +155,15 @@ describe('commit messages', () => {
     fc.assert(
       fc.property(fc.array(anyCommit, { maxLength: 3 }), (commits) => {
         const message = Buffer.concat(commits.map(({ body }) => body));
-        expect(plain(decodeCommits(message))).to.deep.equal(
-          plain(commits.map(({ decoded }) => decoded)),
-        );
+        const found = decodeCommits(message).map(({ records, ...header }) => ({
+          ...header,
+          records: records.map(({ recordKey, flushTimestamp, bytes }) => ({
+            recordKey,
+            flushTimestamp,
+            bytes,
+          })),
+        }));
+        expect(plain(found)).to.deep.equal(plain(commits.map(({ decoded }) => decoded)));
       }),
     );
   });
