@@ -60,7 +60,7 @@ class RowStream {
 }
 
 /** Limits how long storing one batch blocks the event loop. */
-const maxBatchRows = 128;
+const maxBatchRows = 32;
 
 /** Yields the rows from the data key `from` on, in key order. */
 export async function* mergeStreams(

@@ -1,7 +1,8 @@
 /**
  * Takes a snapshot of the whole ring, and reads it (rule: ring snapshots).
  *
- * 1. Every member that is up pauses its writes, and replies when those in progress have ended.
+ * 1. Every member that is up flushes its write buffer. It then pauses its writes, and replies when
+ *    those in progress have ended.
  * 2. Each of them keeps a view of its storage.
  * 3. They resume, and confirm that their pause has lasted until then.
  *
