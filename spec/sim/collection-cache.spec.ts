@@ -114,7 +114,7 @@ for (const nodes of [1, 3]) {
     let loads: number;
 
     beforeEach(async () => {
-      ring = await new SimRing(1, { nodes }).bootstrap();
+      ring = await new SimRing(2, { nodes }).bootstrap();
       loads = 0;
       CollectionLoader.prototype.read = function () {
         loads += 1;

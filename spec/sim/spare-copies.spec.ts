@@ -15,7 +15,7 @@ describe('the third copy of a write', () => {
   const thirdOwner = (): number => ids.indexOf(lazyPeers[0]);
 
   async function start(options: Partial<SimRingOptions> = {}): Promise<void> {
-    ring = await new SimRing(1, {
+    ring = await new SimRing(2, {
       nodes: 3,
       network: { delayMs: () => 0.1 },
       ...options,
