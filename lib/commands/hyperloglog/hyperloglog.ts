@@ -6,6 +6,9 @@
 
 import { byteAt } from '../../base/bytes.ts';
 import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
+import { estimateCardinality } from '../../model/hyperloglog/estimate.ts';
+import { HllSketch } from '../../model/hyperloglog/sketch.ts';
+import { registerCount } from '../../model/hyperloglog/sparse.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
 import type { Command, CommandContext, Handler } from '../core/command.ts';
 import { lookUpForWrite, lookUpString, updateKey } from '../keyspace/access.ts';
@@ -15,9 +18,6 @@ import type { KeyEvent } from '../notifications/notifier.ts';
 import { argument, firstKey } from '../protocol/arguments.ts';
 import { atomicOnlyHandler } from '../transactions/atomic-handler.ts';
 import { isolatedRead } from '../transactions/multi-key.ts';
-import { estimateCardinality } from './estimate.ts';
-import { HllSketch } from './sketch.ts';
-import { registerCount } from './sparse.ts';
 
 const addEvent: KeyEvent = { letter: '$', name: 'pfadd' };
 

@@ -1,7 +1,8 @@
 /**
  * Determines which sibling a reader sees. Siblings are ranked by (order, timestamp, actor), which
  * depends only on the record, so every node picks the same winner. Tombstones and expired values
- * compete too: if one wins, the key reads as missing. The siblings of a counter are added up first.
+ * compete too: if one wins, the key reads as missing. The siblings of a counter are added up first,
+ * and a HyperLogLog includes the concurrent ones.
  *
  * A collection beats every other kind, because its order does not reflect elements added later. If
  * the two sides of a network partition set different expiry times on a collection, the later expiry
@@ -11,6 +12,7 @@
 import { mergeCounterSiblings } from './counter-merge.ts';
 import type { Timestamp } from './hybrid-clock.ts';
 import { emptyRecord, type Record, type Sibling, siblingKind } from './record.ts';
+import { holdsSketch, withConcurrentSketches } from './sketch-merge.ts';
 import { compareDots } from './version-vector.ts';
 
 function compareSiblings(a: Sibling, b: Sibling): number {
@@ -33,16 +35,16 @@ export function winningSibling(siblings: readonly Sibling[]): Sibling | undefine
   for (const sibling of mergeCounterSiblings(siblings)) {
     if (best === undefined || compareSiblings(sibling, best) > 0) best = sibling;
   }
-  return best;
+  return best !== undefined && siblings.length > 1 ? withConcurrentSketches(best, siblings) : best;
 }
 
 /** True if both records have the same winning sibling, or both have no siblings. */
 export function haveSameWinner(a: Record, b: Record): boolean {
   const [one, other] = [winningSibling(a.siblings), winningSibling(b.siblings)];
   if (one === undefined || other === undefined) return one === other;
-  if (one.counter === undefined && other.counter === undefined)
+  if (one.counter === undefined && other.counter === undefined && !holdsSketch(one))
     return compareDots(one.dot, other.dot) === 0;
-  // Every sibling can affect the value of a counter.
+  // Every sibling can affect the value of a counter or a sketch.
   return haveSameSiblings(a, b);
 }
 

@@ -9,6 +9,7 @@ import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import { type Sibling, siblingKind } from '../../model/causal/record.ts';
 import { newWinnerView, peekWinner, type WinnerView } from '../../model/causal/record-codec.ts';
 import { isExpired, visibleSibling, withoutFlushed } from '../../model/causal/visibility.ts';
+import { isSketch } from '../../model/hyperloglog/sketch.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import { LazyRecord } from '../records/current-record.ts';
 import { visibleOnceResolved } from '../records/provisional-metadata.ts';
@@ -87,9 +88,10 @@ export class VisibleValueReader {
     return (this.#needsSum(row) ? this.#sum(db, row) : winner) !== undefined;
   }
 
-  /** True if the row that was just peeked at is a counter with concurrent siblings. */
+  /** True if the row that was just peeked at is a counter or a sketch with concurrent siblings. */
   #needsSum(row: Buffer): boolean {
-    return this.#winner.siblings > 1 && isCounterRow(row);
+    const { siblings, valueStart, valueEnd } = this.#winner;
+    return siblings > 1 && (isCounterRow(row) || isSketch(view(row, valueStart, valueEnd)));
   }
 
   #sum(db: number, row: Buffer, clock = this.#clock): Sibling | undefined {

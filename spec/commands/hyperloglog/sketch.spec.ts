@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { HllSketch } from '../../../lib/commands/hyperloglog/sketch.ts';
+import { HllSketch } from '../../../lib/model/hyperloglog/sketch.ts';
 
 const maxSparseBytes = 3000;
 

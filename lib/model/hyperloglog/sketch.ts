@@ -112,7 +112,7 @@ export class HllSketch {
   }
 }
 
-function isSketch(bytes: Buffer): boolean {
+export function isSketch(bytes: Buffer): boolean {
   if (bytes.length < headerBytes || !bytes.subarray(0, magic.length).equals(magic)) return false;
   const encoding = bytes[magic.length];
   return (
