@@ -235,3 +235,27 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has used 90% of maxclients."
           description: Look for connection leaks with CLIENT LIST, or raise maxclients.
+
+      - alert: RedynamoRegionLag
+        expr: redynamo_region_lag_seconds > 60
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} may lack over a minute of writes from {{ $labels.region }}."
+          description: Run redynamo region status in both regions, and restore the link.
+
+      - alert: RedynamoRegionReapingBlocked
+        expr: redynamo_region_reaping_blocked_seconds > 3600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has kept all tombstones for over an hour."
+          description: Repair or remove the member or region that redynamo region status names.
+
+      - alert: RedynamoRegionClockOffset
+        expr: abs(redynamo_region_clock_offset_seconds) > 0.5
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The clock of {{ $labels.region }} differs from that of {{ $labels.instance }}."
+          description: Synchronize the clocks. Reaping and flushes stop at one second.

@@ -43,6 +43,7 @@ import {
   type Introduction,
   type JoinRequest,
 } from '../../lib/cluster/membership/introduction.ts';
+import type { RingMembership } from '../../lib/cluster/membership/ring-rows.ts';
 import {
   decodeRingTable,
   encodeRingTable,
@@ -222,9 +223,14 @@ export const memberTargets: readonly FuzzTarget[] = [
     write: encodeIntroduction,
     read: decodeIntroduction,
   }),
-  codecTarget('offer', {
+  codecTarget<RingMembership>('offer', {
     values: [1, 4].map((count) => ({
-      identity: { ...settings, nodeId: Buffer.alloc(20, 1), ringKey },
+      identity: {
+        ...settings,
+        nodeId: Buffer.alloc(20, 1),
+        ringKey,
+        ...(count > 1 && { regionId: 7 }),
+      },
       ring: tableOf(count),
     })),
     write: encodeRingOffer,

@@ -11,6 +11,7 @@ import { memberTargets } from './member-targets.ts';
 import { participantTargets } from './participant-targets.ts';
 import { peerTargets } from './peer-targets.ts';
 import { pipelineTargets } from './pipeline-targets.ts';
+import { regionTargets } from './region-targets.ts';
 import { snapshotTargets } from './snapshot-targets.ts';
 import { streamElementTargets } from './stream-targets.ts';
 import type { FuzzTarget } from './target.ts';
@@ -27,6 +28,7 @@ export const targets: readonly FuzzTarget[] = [
   ...indexTargets,
   ...usageTargets,
   ...snapshotTargets,
+  ...regionTargets,
   ...streamElementTargets,
   ...userTargets,
   ...waitTargets,

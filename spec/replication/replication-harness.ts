@@ -268,6 +268,7 @@ export class ReplicationTestNode {
       ring: view,
       replica: replicaHarness.replica,
       hints: replicaHarness.hints,
+      regions: undefined,
       sloppyWrites: new SloppyWriteTracker(replicaHarness.hints, view),
       scanner: replicaHarness.scanner,
       trees: replicaHarness.trees,

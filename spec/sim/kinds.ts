@@ -29,6 +29,7 @@ import { simulateMultiKey } from './multi-key.ts';
 import { simulateOverwrites } from './overwrites.ts';
 import { createPlan } from './plan.ts';
 import { simulateQueues } from './queues.ts';
+import { simulateRegions } from './regions.ts';
 import { simulateRenewals } from './renewals.ts';
 import { simulateRestarts } from './restarts.ts';
 import { changesRing } from './ring-changes.ts';
@@ -67,6 +68,7 @@ const workloads = {
   'multi-key': simulateMultiKey,
   overwrites: simulateOverwrites,
   queues: simulateQueues,
+  regions: simulateRegions,
   sentinels: simulateSentinels,
   renewals: simulateRenewals,
   restarts: simulateRestarts,

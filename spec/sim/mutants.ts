@@ -18,6 +18,7 @@ import { multiKeyMutants } from './multi-key-mutants.ts';
 import type { Mutant } from './mutant-types.ts';
 import { orderedMutants } from './ordered-mutants.ts';
 import { pipelineMutants } from './pipeline-mutants.ts';
+import { regionMutants } from './region-mutants.ts';
 import { securityMutants } from './security-mutants.ts';
 import { sentinelMutants } from './sentinel-mutants.ts';
 import { sloppyMutants } from './sloppy-mutants.ts';
@@ -602,6 +603,7 @@ export const mutants: readonly Mutant[] = [
   ...expiryMutants,
   ...importMutants,
   ...snapshotMutants,
+  ...regionMutants,
   ...orderedMutants,
   ...fencingMutants,
   ...costMutants,

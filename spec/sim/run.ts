@@ -25,6 +25,7 @@
  *                    handovers: one coordinator during a pause or restart (handovers.ts)
  *                    cross-group: transactions on keys with no common owner (cross-group.ts)
  *                    long-work: a node is silent during announced work (long-work.ts)
+ *                    regions: two or three linked rings, with failing links and nodes (regions.ts)
  *                    restarts: rolling restarts paced by the health verdict (restarts.ts)
  *                    startups: client latency while a node starts (startups.ts)
  *                    renewals, users: peer secrets and ring-wide users (renewals.ts, users.ts)

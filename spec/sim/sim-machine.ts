@@ -9,6 +9,7 @@ import { Deferred, isPromise } from '../../lib/base/maybe-promise.ts';
 import type { Clock, Log, System } from '../../lib/base/runtime/interfaces.ts';
 import { createRealSystem } from '../../lib/base/runtime/system.ts';
 import { PubSub } from '../../lib/cluster/pubsub/pubsub.ts';
+import { PeerTransport } from '../../lib/cluster/transport/peer-transport.ts';
 import type { Sockets } from '../../lib/cluster/transport/sockets.ts';
 import type { Transport } from '../../lib/cluster/transport/transport.ts';
 import type { BulkLimits } from '../../lib/commands/core/bulk-limits.ts';
@@ -18,6 +19,7 @@ import { ClientRegistry } from '../../lib/server/clients/client-registry.ts';
 import { Config } from '../../lib/server/config/config.ts';
 import { ScratchNodes } from '../../lib/server/launch/scratch-nodes.ts';
 import { createNode, type Node } from '../../lib/server/node/node.ts';
+import { regionTransportOptions } from '../../lib/server/node/peer-options.ts';
 import type { InlineLimits } from '../../lib/storage/engine/inline/conversion.ts';
 import { InlineEngine } from '../../lib/storage/engine/inline/inline-engine.ts';
 import type { Storage } from '../../lib/storage/engine/storage.ts';
@@ -97,6 +99,7 @@ export class SimMachine {
 
   /** The transport of the latest process, unless that runs an earlier release. */
   transport: Transport | undefined;
+  regionTransport: Transport | undefined;
 
   constructor(time: VirtualTime, options: MachineOptions) {
     this.#time = time;
@@ -152,6 +155,9 @@ export class SimMachine {
       config.applyDirective(name, value.split(' '));
     this.pubsub = new PubSub();
     this.transport = transport(system, config.text('cluster-name'));
+    const linkOptions = regionTransportOptions(config);
+    this.regionTransport =
+      linkOptions && new PeerTransport(sockets(), system, { ...linkOptions, binds: [this.host] });
     const scratchNodes = new ScratchNodes(config, {
       directory: '',
       system,
@@ -167,6 +173,7 @@ export class SimMachine {
       ...deps,
       storage: inlineLimits ? new InlineEngine(this.disk, system, inlineLimits) : this.disk,
       transport: this.transport,
+      regionTransport: this.regionTransport,
       ...createProcessDeps(this.#clients),
       pubsub: this.pubsub,
       indexLimits: this.#options.indexLimits,

@@ -141,6 +141,8 @@ class Endpoint implements Socket {
 
 export class SimNetwork {
   sentBytes = 0;
+  /** Returns the additional one-way latency between two hosts. */
+  distanceMs: (from: string, to: string) => number = () => 0;
   /** DNS: each name's answer for the machine that asks. Other hosts act as IP addresses. */
   readonly dns = new Map<string, (asker: string) => readonly string[]>();
   readonly #timers: Timers;
@@ -277,7 +279,10 @@ export class SimNetwork {
     const item = { payload, isDue: false };
     pipe.items.push(item);
     const { from, to } = pipe;
-    const extraLatencyMs = from === to ? 0 : from.extraLatencyMs + to.extraLatencyMs;
+    const extraLatencyMs =
+      from === to
+        ? 0
+        : from.extraLatencyMs + to.extraLatencyMs + this.distanceMs(from.name, to.name);
     this.#timers.after(extraLatencyMs + this.#delayMs(this.#random), () => {
       item.isDue = true;
       this.#deliver(end);

@@ -42,6 +42,10 @@ export interface SimRingOptions
   program?(index: number): NodeRelease | undefined;
   /** The server that REPLICAOF connects to. */
   readonly source?: SimRedis | undefined;
+  /** Shares the time, network and trace of another ring. */
+  readonly beside?: SimRing | undefined;
+  /** The hosts are this prefix followed by 1, 2 and so on. It defaults to `n`. */
+  readonly hostPrefix?: string;
 }
 
 const peerPort = 17_000;
@@ -85,13 +89,15 @@ export class SimRing {
   readonly #cuts = new Set<string>();
 
   constructor(seed: number, options: SimRingOptions) {
-    this.time = new VirtualTime(seed, { shuffled: true });
-    this.trace = new Trace(() => this.time.nowMs);
-    const random = this.time.stream('network');
-    this.network = new SimNetwork(this.time.timers(), random, options.network);
+    const { beside, hostPrefix = 'n' } = options;
+    this.time = beside?.time ?? new VirtualTime(seed, { shuffled: true });
+    this.trace = beside?.trace ?? new Trace(() => this.time.nowMs);
+    this.network =
+      beside?.network ??
+      new SimNetwork(this.time.timers(), this.time.stream('network'), options.network);
     this.#options = options;
     const { nodes, machines = nodes } = options;
-    const hosts = Array.from({ length: machines }, (_, index) => `n${index + 1}`);
+    const hosts = Array.from({ length: machines }, (_, index) => `${hostPrefix}${index + 1}`);
     const initialHosts = hosts.slice(0, nodes);
     this.#present = new Set(initialHosts.keys());
     for (const host of initialHosts) this.#seeds.set(host, nodes > 1 ? initialHosts : []);
@@ -372,7 +378,7 @@ export class SimRing {
 
   /** Returns the configuration for `host`, using the seeds of host `seedsOf`. */
   #directives(host: string, seedsOf: string): Record<string, string> {
-    const { quorum = [3, 2, 2], directives, nodes } = this.#options;
+    const { quorum = [3, 2, 2], directives, nodes, hostPrefix = 'n' } = this.#options;
     const seeds = (this.#seeds.get(seedsOf) ?? []).map((name) => `${name}:${peerPort}`);
     return {
       'node-name': host,
@@ -382,7 +388,7 @@ export class SimRing {
       'peer-secret': 'sim',
       ...(seeds.length > 0 && { seeds: seeds.join(' ') }),
       'replace-node': this.#replaced.get(host) ?? '',
-      bootstrap: seeds.length > 0 && nodes > 1 && host === 'n1' ? 'yes' : 'no',
+      bootstrap: seeds.length > 0 && nodes > 1 && host === `${hostPrefix}1` ? 'yes' : 'no',
       partitions: '64',
       quorum: quorum.join(' '),
       'cache-bytes': '1mb',

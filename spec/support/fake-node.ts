@@ -261,6 +261,7 @@ export class FakeNode {
         prefetch: (keys) => this.prefetched.push(...keys.map(String)),
       },
       cluster: {
+        mayMissOldWrites: () => false,
         scriptExchange: {
           share: noop,
           flush: noop,

@@ -28,9 +28,11 @@ import {
 import { MemberAddresses } from './addresses.ts';
 import {
   checkRingSettings,
+  createIdentity,
   type Identity,
   IdentityError,
   nodeIdBytes,
+  type RingOrigin,
   type RingSettings,
   ringKeyBytes,
 } from './identity.ts';
@@ -81,6 +83,8 @@ export interface RingBootstrapOptions {
    * the address at which peers reach it, and peer port 0 to the transport's listening port.
    */
   readonly info: MemberInfo;
+  /** Set if the node has a `region`. See `RingFormationOptions` for `fetchOrigin`. */
+  readonly region?: { readonly fetchOrigin: (() => Promise<RingOrigin>) | undefined } | undefined;
 }
 
 export interface RingBootstrapDeps {
@@ -213,6 +217,8 @@ export class RingBootstrap {
   async #leaveFor(address: PeerAddress, replace: string): Promise<void> {
     const { topology } = this.#joined ?? {};
     assert(topology !== undefined, 'a node that accepts commands must have a ring');
+    if (topology.hasRegion)
+      throw new RedisError("ERR a node with a 'region' joins a ring only through 'seeds'");
     if (!topology.isSingleNode) throw new RedisError('ERR this node is already a member of a ring');
     await waitUntilEmpty(this.#store, this.#deps.system, topology.identity.databases);
     const name = addressKey(address);
@@ -250,9 +256,11 @@ export class RingBootstrap {
 
   async #createSingleNodeRing(): Promise<JoinedRing> {
     const { random, log, timers } = this.#deps.system;
-    const { settings } = this.#options;
+    const { isGiven, region, settings } = this.#options;
     const nodeId = random.bytes(nodeIdBytes);
-    const identity = { ...settings, nodeId, ringKey: random.bytes(ringKeyBytes) };
+    const fetched = region?.fetchOrigin && (await region.fetchOrigin());
+    const origin = fetched ?? { ringKey: random.bytes(ringKeyBytes) };
+    const identity = createIdentity({ ...settings, nodeId }, origin, isGiven);
     const ring = await this.#storeSingleNodeTable(identity);
     log.notice('founded a ring', { ...settings, nodeId: nodeId.toString('hex') });
     const joined = await this.#rejoin({ identity, ring });
@@ -292,6 +300,7 @@ export class RingBootstrap {
       expectedNodes,
       bootstrap,
       replace,
+      fetchOrigin: this.#options.region?.fetchOrigin,
       info: () => this.#memberInfo(nodeId.toString('hex')),
       introduce: (peer) => introductions.exchange(peer),
       discover: (peer, request) => introductions.discover(peer, request),
@@ -341,7 +350,8 @@ export class RingBootstrap {
 
   #createComponents(membership: RingMembership): JoinedRing {
     const { system } = this.#deps;
-    const topology = new Topology(this.#store, system, membership);
+    const hasRegion = this.#options.region !== undefined;
+    const topology = new Topology(this.#store, system, membership, hasRegion);
     assert(
       topology.members.some(({ id }) => id === topology.selfId),
       'a node must be a member of its own ring',

@@ -20,7 +20,7 @@
 import { emptyBytes } from '../../base/bytes.ts';
 import { withoutPrefix } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { Deferred, type MaybePromise } from '../../base/maybe-promise.ts';
+import { Deferred, type MaybePromise, noop } from '../../base/maybe-promise.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import { createInitialLayout } from '../../model/ring/claim.ts';
 import type { Store } from '../../storage/engine/store.ts';
@@ -41,8 +41,10 @@ import {
 } from './discovery-messages.ts';
 import {
   checkRingSettings,
+  createIdentity,
   type Identity,
   IdentityError,
+  type RingOrigin,
   type RingSettings,
   ringKeyBytes,
 } from './identity.ts';
@@ -63,6 +65,8 @@ export interface RingFormationOptions extends SeedsOptions {
   readonly isGiven: (directive: string) => boolean;
   readonly transport: Pick<Transport, 'dial' | 'stopDialling'>;
   info(): MemberInfo;
+  /** Set if a ring that this node creates joins another region, which has to answer first. */
+  readonly fetchOrigin?: (() => Promise<RingOrigin>) | undefined;
   /** Name or ID of the dead member to replace, or an empty string. */
   readonly replace: string;
   /**
@@ -89,6 +93,7 @@ export class RingFormation implements MembershipPhase {
   readonly #id: PeerId;
   readonly #seeds: Seeds;
   #isPolling = false;
+  #origin: RingOrigin | 'awaited' | undefined;
   /** The ring being persisted. Once this is set, no other ring is accepted. */
   #chosen: Choice | undefined;
   /** The reason why the most recent join request or offer was rejected. */
@@ -185,7 +190,8 @@ export class RingFormation implements MembershipPhase {
   /** Lists the conditions that this node is still waiting for, for logging. */
   waitingFor(): readonly string[] {
     const missing = this.#seeds.missing();
-    return this.#lastRejection === '' ? missing : [...missing, this.#lastRejection];
+    const region = this.#origin === 'awaited' ? ["an answer from 'region-seeds'"] : [];
+    return [...missing, ...region, ...(this.#lastRejection === '' ? [] : [this.#lastRejection])];
   }
 
   introduction(to: PeerId, address?: PeerAddress): Introduction {
@@ -313,12 +319,12 @@ export class RingFormation implements MembershipPhase {
   }
 
   #createRing(): void {
-    const { random, hashes, log } = this.#system;
+    const { hashes, log } = this.#system;
     const { nodeId, expectedNodes } = this.#options;
     const settings = this.#settingsForMembers();
     if (settings === undefined) return;
-    const ringKey = random.bytes(ringKeyBytes);
-    const identity: Identity = { ...settings, nodeId, ringKey };
+    const identity = this.#createIdentity({ ...settings, nodeId });
+    if (identity === undefined) return;
     const { host: announced, ...info } = this.#options.info();
     const host = announced || (this.#seeds.ownHost ?? '127.0.0.1');
     const candidates: Member[] = [{ id: this.#id, host, ...info }, ...this.#seeds.members()];
@@ -329,10 +335,30 @@ export class RingFormation implements MembershipPhase {
     const byId = new Map(candidates.map((member) => [member.id, member]));
     const members = layout.members.flatMap((id) => byId.get(id) ?? []);
     const ring = { layouts: [layout], reading: layout.version, pending: [], members };
-    this.#choose({ identity, ring }, ringTagOf(ringKey, hashes)).listen(
+    this.#choose({ identity, ring }, ringTagOf(identity.ringKey, hashes)).listen(
       () => log.notice('founded a ring', { ...settings, members: members.length, id: this.#id }),
       () => undefined,
     );
+  }
+
+  /** Returns undefined while the other region has not answered. The next poll then tries again. */
+  #createIdentity(own: RingSettings & Pick<Identity, 'nodeId'>): Identity | undefined {
+    const { fetchOrigin, isGiven } = this.#options;
+    if (fetchOrigin !== undefined && this.#origin === undefined) {
+      this.#origin = 'awaited';
+      fetchOrigin().then((origin) => {
+        this.#origin = origin;
+        this.refresh();
+      }, noop);
+    }
+    if (this.#origin === 'awaited') return undefined;
+    try {
+      const origin = this.#origin ?? { ringKey: this.#system.random.bytes(ringKeyBytes) };
+      return createIdentity(own, origin, isGiven);
+    } catch (error) {
+      this.done.reject(error);
+      return undefined;
+    }
   }
 
   /** A ring with a member that runs 0.3.0 can have no colocated prefixes, so it lacks the default ones. */

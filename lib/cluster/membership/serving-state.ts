@@ -50,6 +50,14 @@ export class ServingState {
     this.#refuse('everything', text, 'notice');
   }
 
+  /** Called when a member reports that the ring is linked, although this node has no `region`. */
+  markRegionMissing(name: string): void {
+    this.#refuse(
+      'everything',
+      `this ring is linked to other regions: restart this node with 'region ${name}'`,
+    );
+  }
+
   /** Called when another process is running under this node's ID. */
   markCloned(): void {
     this.#refuse(

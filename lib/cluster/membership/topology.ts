@@ -46,6 +46,8 @@ export class Topology {
   #identity: Identity;
   readonly selfId: PeerId;
   readonly placement: KeyPlacement;
+  /** True if this node has a `region`, so that other rings may hold its keys too. */
+  readonly hasRegion: boolean;
   readonly #store: Store;
   readonly #system: System;
   readonly #peers = new Map<PeerId, LayoutProgress>();
@@ -70,7 +72,8 @@ export class Topology {
     ids: new Set(),
   };
 
-  constructor(store: Store, system: System, { identity, ring }: RingMembership) {
+  constructor(store: Store, system: System, { identity, ring }: RingMembership, hasRegion = false) {
+    this.hasRegion = hasRegion;
     this.#store = store;
     this.#system = system;
     this.#identity = identity;
@@ -130,8 +133,9 @@ export class Topology {
     return this.#table.members;
   }
 
-  /** True if this node is the only member of the ring. */
+  /** True if this node is the only member of a ring without a region. */
   get isSingleNode(): boolean {
+    if (this.hasRegion) return false;
     return !this.isChanging && this.newest.members.length === 1 && this.isActive(this.selfId);
   }
 

@@ -85,6 +85,39 @@ export interface ImportReport {
   readonly fullSyncs: number;
 }
 
+/** Another region, as one member of this ring sees it. */
+export interface RegionReport {
+  readonly name: string;
+  readonly state: 'joining' | 'streaming' | 'repairing' | 'unreachable' | 'refused';
+  /** Why the region is unreachable or refused. */
+  readonly detail: string;
+  /** The age of its oldest acknowledged write that this region may lack. */
+  readonly lagMs: number;
+  /** The same in the other direction. */
+  readonly deliveryLagMs: number;
+  /** These three concern only the reporting member. */
+  readonly backlogBytes: number;
+  readonly gaps: number;
+  readonly repairSlots: number;
+  readonly roundTripMs: number;
+  /** How far its clock is at least ahead, or behind if negative. */
+  readonly clockOffsetMs: number;
+}
+
+export interface RegionsReport {
+  /** This ring's region. */
+  readonly name: string;
+  readonly state: 'active' | 'joining' | 'removed' | 'outdated';
+  /** Why the region has not been admitted yet. */
+  readonly detail: string;
+  /** Why no region reaps tombstones, or empty if they do. */
+  readonly reapingBlocker: string;
+  readonly reapingBlockedMs: number;
+  /** Published messages that the reporting member could not pass on, since it started. */
+  readonly messagesDropped: number;
+  readonly others: readonly RegionReport[];
+}
+
 export interface RingReport {
   readonly clusterName: string;
   readonly reporterId: string;
@@ -97,6 +130,8 @@ export interface RingReport {
   readonly partitions: PartitionHealth;
   /** Null unless REPLICAOF has made the ring read-only. */
   readonly liveImport: ImportReport | null;
+  /** Absent unless the reporting node has a `region`. */
+  readonly regions?: RegionsReport;
   /** Sorted by name. */
   readonly nodes: readonly NodeReport[];
 }

@@ -189,6 +189,16 @@ export const peerMessages = {
   /** Asks for the shares of a counter, and which of them the owner may still extend. */
   counterShares: background(39, 'read'),
 
+  // Regions
+
+  /** Exchanges the state of the links to other regions (member-messages.ts). */
+  regionStatus: background(115, 'member'),
+  /** The parts of another region's requests that the receiver coordinates (record-messages.ts). */
+  regionRecords: background(116, 'keep'),
+  regionOffer: background(117, 'read'),
+  regionSlots: background(118, 'read'),
+  regionRange: background(119, 'read'),
+
   // Operations
 
   /** Exchanges the state of a live import. */

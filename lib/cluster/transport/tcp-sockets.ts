@@ -14,16 +14,18 @@ import type { PeerAddress } from './transport.ts';
 
 export class TcpSockets implements Sockets {
   readonly #log: Log;
+  readonly #portDirective: string;
 
-  constructor(log: Log) {
+  constructor(log: Log, portDirective = 'peer-port') {
     this.#log = log;
+    this.#portDirective = portDirective;
   }
 
   listen({ host, port }: PeerAddress, accept: (socket: Socket) => SocketEvents): Promise<Listener> {
     return new Promise((resolve, reject) => {
       const server = createServer({ noDelay: true, pauseOnConnect: true });
       const failed = ({ code = '', message }: NodeJS.ErrnoException): void =>
-        reject(new ListenError(`${host}:${port}`, code, message, 'peer-port'));
+        reject(new ListenError(`${host}:${port}`, code, message, this.#portDirective));
       server.once('error', failed);
       server.on('connection', (raw) => {
         const socket = new TcpSocket(withSharedReads(raw));

@@ -14,7 +14,7 @@ import type { Refusal } from '../../cluster/membership/serving-state.ts';
 import type { PubSub } from '../../cluster/pubsub/pubsub.ts';
 import type { ScriptExchange } from '../../cluster/scripts/script-exchange.ts';
 import type { MasterElection } from '../../cluster/sentinel/master-election.ts';
-import type { ImportReport, RingReport } from '../../cluster/status/ring-report.ts';
+import type { ImportReport, RegionsReport, RingReport } from '../../cluster/status/ring-report.ts';
 import type { ContextCodec } from '../../model/causal/context.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import type { KeyPlacement } from '../../model/ring/key-placement.ts';
@@ -27,6 +27,7 @@ import type { MemoryLimit } from '../../replication/eviction/memory-limit.ts';
 import type { DataSize } from '../../replication/eviction/policy.ts';
 import type { Coordinator } from '../../replication/operations/coordinator.ts';
 import type { UnackedPops } from '../../replication/pops/unacked-pops.ts';
+import type { RegionMessage } from '../../replication/regions/region-channels.ts';
 import type { ClusterSlots } from '../../replication/scans/cluster-slots.ts';
 import type { TransactionManager } from '../../replication/transactions/transaction.ts';
 import type { SaveManager } from '../../storage/dumps/saves.ts';
@@ -107,7 +108,27 @@ export interface KeyspaceDeps {
 }
 
 /** The ring, its members and the forwarding of requests to them. */
+/** The links to other regions. */
+export interface RegionDeps {
+  /** True if another region may write this ring's keys. */
+  readonly isLinked: boolean;
+  /** True once the ring has been linked, and so shares the stream writer numbers with others. */
+  readonly hasNumber: boolean;
+  /** This region holds the writes that all others acknowledged before this time. */
+  readonly completeUpToMs: number;
+  /** Passes a message on if its channel is one of the `region-channels`. */
+  publish(message: RegionMessage): void;
+  report(): RegionsReport;
+  /** Returns the regions that may lack an earlier write once the wait ends. A timeout of 0 is none. */
+  wait(timeoutMs: number, isCancelled: () => boolean): Promise<readonly string[]>;
+  remove(name: string): Promise<void>;
+}
+
 export interface ClusterDeps {
+  /** Undefined unless the node has a `region`. */
+  readonly regions?: RegionDeps | undefined;
+  /** True while a member, a hint or another region may hold old writes that a quorum read misses. */
+  readonly mayMissOldWrites: () => boolean;
   /** The current state of the ring. */
   ring(): Ring;
   /** Gathers the state of all members. */

@@ -35,6 +35,7 @@ import { version } from '../transactions/key-versions.ts';
 import { contextCommand } from './dyn-context.ts';
 import { explainElement, getElement, hasFieldOption } from './dyn-element.ts';
 import { dynPolicy } from './dyn-policy.ts';
+import { regionCommand } from './dyn-region.ts';
 import { ringCommand } from './dyn-ring.ts';
 
 /** Parses the value of an `R n` or `W n` option, which must be between 1 and N. */
@@ -271,6 +272,7 @@ export const dynCommands: readonly Command[] = [
     handler: dynPolicy,
   },
   ringCommand,
+  regionCommand,
   {
     ...onKey,
     name: 'dyn.explain',

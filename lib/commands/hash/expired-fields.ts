@@ -21,11 +21,14 @@ export function removeExpiredFields(
     const call = contextInTransaction(parent, txn);
     const elements = txn.anyElements(db, key);
     const hash = elements?.kind === 'hash' ? new HashView(call, elements) : undefined;
-    const expired = hash?.expiredCount ?? 0;
+    // Another region may have extended a field's life in time.
+    const expired = hash?.countExpiredBy(call.deps.cluster.regions?.completeUpToMs) ?? 0;
     if (hash === undefined || expired === 0) return { removed: 0, hasMore: false };
     const { size } = hash.elements;
     if (expired === size && hash.elements.mayRewrite(size)) hash.elements.clear();
-    else for (const { name } of hash.expiredNames(maxBatchFields)) hash.elements.delete(name);
+    else
+      for (const { name } of hash.expiredNames(Math.min(expired, maxBatchFields)))
+        hash.elements.delete(name);
     const removed = size - hash.elements.size;
     notifyCollectionChanged(call, key, hashEvent('hexpired'), hash.elements);
     return { removed, hasMore: removed < expired };

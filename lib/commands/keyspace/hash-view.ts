@@ -34,7 +34,13 @@ export class HashView {
 
   /** The number of fields that have expired and are still stored. */
   get expiredCount(): number {
-    return this.elements.expiring?.rankOf({ name: '', value: fieldHeader(this.#nowMs + 1) }) ?? 0;
+    return this.countExpiredBy(this.#nowMs);
+  }
+
+  /** Like `expiredCount`, for the fields that had already expired at an earlier time. */
+  countExpiredBy(atMs: number = this.#nowMs): number {
+    const value = fieldHeader(Math.min(atMs, this.#nowMs) + 1);
+    return this.elements.expiring?.rankOf({ name: '', value }) ?? 0;
   }
 
   /** The earliest expiry time of any stored field, or 0 if none expires. */

@@ -65,7 +65,7 @@ export const errorPrefixes: readonly ErrorPrefix[] = [
   {
     code: 'LOADING',
     text: '...',
-    meaning: 'This node is joining a ring and will serve requests shortly.',
+    meaning: 'This node is joining a ring, or its new region is still receiving data.',
     libraries: 'go-redis and redis-py retry the pipeline; ioredis waits before sending.',
   },
   {

@@ -2,17 +2,26 @@
  * PUBLISH, the SUBSCRIBE family and PUBSUB. PUBSUB normally reports on the whole ring. In cluster
  * mode it reports on this node only, because cluster clients query every node and sum the results.
  */
+
 import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { globMatches } from '../../base/glob.ts';
 import type { SubscriptionKind } from '../../cluster/pubsub/channels.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
+import type { RegionMessage } from '../../replication/regions/region-channels.ts';
 import type { Command, Handler } from '../core/command.ts';
+import type { CommandDeps } from '../core/deps.ts';
 import { helpSubcommand } from '../core/help.ts';
 import { argument } from '../protocol/arguments.ts';
 import { wrongSubcommand } from '../protocol/errors.ts';
 import { isClusterEnabled } from '../settings/settings.ts';
 import { createSubscribeHandler, createUnsubscribeHandler } from './subscribe-handlers.ts';
+
+/** Returns the number of receivers in this region. */
+function publish({ cluster, connections }: CommandDeps, published: RegionMessage): number {
+  cluster.regions?.publish(published);
+  return connections.pubsub.publish(published.kind, published.channel, published.message);
+}
 
 /**
  * Inside a transaction, the message is published only once the transaction's writes are visible.
@@ -20,9 +29,9 @@ import { createSubscribeHandler, createUnsubscribeHandler } from './subscribe-ha
 function publishHandler(kind: Exclude<SubscriptionKind, 'pattern'>): Handler {
   return ({ deps, txn }, args) => {
     const [channel, message] = [argument(args, 1), argument(args, 2)];
-    if (txn === undefined) return deps.connections.pubsub.publish(kind, channel, message);
-    const [ownChannel, ownMessage] = [ownedCopy(channel), ownedCopy(message)];
-    txn.onCommit(() => deps.connections.pubsub.publish(kind, ownChannel, ownMessage));
+    if (txn === undefined) return publish(deps, { kind, channel, message });
+    const owned = { kind, channel: ownedCopy(channel), message: ownedCopy(message) };
+    txn.onCommit(() => publish(deps, owned));
     return deps.connections.pubsub.receivers(kind, channel);
   };
 }

@@ -4,7 +4,7 @@
  * that has not arrived leaves a gap (rule: late stream entries).
  */
 
-import type { StreamId } from './stream-id.ts';
+import { minStreamId, type StreamId } from './stream-id.ts';
 
 /** Stored with each entry that is added in a ring. */
 export interface EntryOrigin {
@@ -26,19 +26,28 @@ export interface DeliveryHistory {
   readonly ranges: readonly WriterRange[];
 }
 
-/** Beyond this, a writer's oldest gap is closed, and entries that arrive in it are not delivered. */
+/** Beyond this many ranges, a writer's oldest gaps are closed if no entry can arrive in them any more. */
 export const maxRangesPerWriter = 128;
 
 export function wasDelivered(history: DeliveryHistory, writer: number, id: StreamId): boolean {
-  return (
-    id <= history.startId ||
-    history.ranges.some((range) => range.writer === writer && range.after < id && id <= range.last)
-  );
+  const { ranges, startId } = history;
+  if (id <= startId) return true;
+  let [low, high] = [0, ranges.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    const range = ranges[middle] as WriterRange;
+    if (range.writer < writer || (range.writer === writer && range.last < id)) low = middle + 1;
+    else high = middle;
+  }
+  const found = ranges[low];
+  return found?.writer === writer && found.after < id;
 }
 
+/** No entry with an ID below `settledId` can still be on its way. */
 export function withDelivered(
   history: DeliveryHistory,
   added: readonly WriterRange[],
+  settledId: StreamId = minStreamId,
 ): DeliveryHistory {
   const ranges: WriterRange[] = [];
   for (const range of history.ranges.concat(added).sort(compareRanges)) {
@@ -48,7 +57,7 @@ export function withDelivered(
     const oldest = ranges.length - 1 - maxRangesPerWriter;
     if (oldest >= 0 && ranges[oldest]?.writer === range.writer) {
       const [first, second] = ranges.slice(oldest, oldest + 2) as [WriterRange, WriterRange];
-      ranges.splice(oldest, 2, spanning(first, second));
+      if (second.after < settledId) ranges.splice(oldest, 2, spanning(first, second));
     }
   }
   return { startId: history.startId, ranges };
@@ -62,10 +71,13 @@ export function includedUpTo(
 ): StreamId {
   if (current.startId !== earlier.startId) return current.startId;
   let upTo = limit;
+  let at = 0;
   for (const { writer, after, last } of earlier.ranges) {
-    const end =
-      current.ranges.find((one) => one.writer === writer && one.after <= after && after < one.last)
-        ?.last ?? after;
+    const isBefore = (one: WriterRange): boolean =>
+      one.writer < writer || (one.writer === writer && one.last <= after);
+    while (at < current.ranges.length && isBefore(current.ranges[at] as WriterRange)) at += 1;
+    const found = current.ranges[at];
+    const end = found?.writer === writer && found.after <= after ? found.last : after;
     if (end < last && end < upTo) upTo = end;
   }
   return upTo < current.startId ? current.startId : upTo;

@@ -3,7 +3,12 @@
 import type { Element } from '../../model/collections/pages/ordering.ts';
 import { nullArray, type Reply } from '../../redis/resp/reply.ts';
 import type { ConsumerGroup } from './consumer-group.ts';
-import { type DeliveryHistory, type WriterRange, withDelivered } from './delivery-history.ts';
+import {
+  type DeliveryHistory,
+  maxRangesPerWriter,
+  type WriterRange,
+  withDelivered,
+} from './delivery-history.ts';
 import { advanceGroupState } from './group-lag.ts';
 import { findLateEntries, setScanMark, withRecountedReads } from './late-entries.ts';
 import { type Stream, type StreamEntry, toStreamEntry } from './stream.ts';
@@ -15,7 +20,16 @@ import {
   stripPrefix,
 } from './stream-format.ts';
 import { streamEntryReply } from './stream-handlers.ts';
-import { formatStreamId, minStreamId, nextStreamId, type StreamId } from './stream-id.ts';
+import {
+  createStreamId,
+  formatStreamId,
+  minStreamId,
+  nextStreamId,
+  type StreamId,
+} from './stream-id.ts';
+
+/** While no write is known to be missing, an entry reaches a quorum within this time. */
+const maxLatenessMs = 90_000;
 
 /** The consumer on whose behalf entries are read or claimed. */
 export interface ConsumerContext {
@@ -25,6 +39,8 @@ export interface ConsumerContext {
   readonly nowMs: number;
   /** True if an attempt that yields nothing creates the consumer too, as it does since Redis 7.2. */
   readonly countsAttempts: boolean;
+  /** See `ClusterDeps.mayMissOldWrites`. */
+  readonly mayMissOldWrites?: () => boolean;
   /** Emits a keyspace event for the stream. */
   notify(event: string): void;
 }
@@ -75,7 +91,7 @@ export function deliverNewEntries(
   // The read counter is corrected with the last late entry. Until then, XINFO derives it.
   let state = late.length > 0 && !hasMoreLate ? withRecountedReads(stream, before, 0) : before;
   for (const { id } of found) if (id > state.lastId) state = advanceGroupState(stats, state, id);
-  const history = historyAfter(before, elements, self);
+  const history = historyAfter(context, before, elements, self);
   if (history !== undefined) {
     state = { lastId: state.lastId, entriesRead: state.entriesRead, history };
     if (!hasMoreLate) setScanMark(stream, group.name, history, state.lastId);
@@ -88,6 +104,7 @@ export function deliverNewEntries(
 
 /** A group has no history until it receives an entry with an origin. */
 function historyAfter(
+  context: ConsumerContext,
   { lastId, history }: GroupState,
   delivered: readonly Element[],
   self: number,
@@ -103,7 +120,14 @@ function historyAfter(
     added.push({ writer, after, last: stripPrefix(name, entryPrefix) });
   }
   if (added.length === 0) return history;
-  return withDelivered(history ?? { startId: lastId, ranges: [] }, added);
+  const known = history ?? { startId: lastId, ranges: [] };
+  if (
+    known.ranges.length + added.length <= maxRangesPerWriter ||
+    context.mayMissOldWrites?.() !== false
+  )
+    return withDelivered(known, added);
+  const settledMs = Math.max(0, context.nowMs - maxLatenessMs);
+  return withDelivered(known, added, createStreamId(BigInt(settledMs), 0n));
 }
 
 /** Redelivers the consumer's pending entries with IDs greater than `afterId`. */

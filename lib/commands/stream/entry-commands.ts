@@ -1,6 +1,7 @@
 /** Commands on the entries of a stream: XADD, XLEN, XRANGE, XREVRANGE, XDEL, XTRIM, XSETID. */
 
 import { RedisError } from '../../base/errors.ts';
+import { maxRegions } from '../../cluster/regions/table-core.ts';
 import type { Element } from '../../model/collections/pages/ordering.ts';
 import { nullArray, ok, type Reply } from '../../redis/resp/reply.ts';
 import { elementsToRead } from '../collections/elements.ts';
@@ -96,7 +97,9 @@ const xadd = streamWriteHandler(parseXadd, (stream, entry, { call, key, notify }
   const txn = currentTransaction(call);
   const { isSloppy } = txn;
   const writer = localWriter(call, key);
-  const writers = Math.max(cluster.members.active.length, writer + 1);
+  const regions = cluster.regions?.hasNumber === true ? maxRegions : 1;
+  const writers =
+    regions * Math.max(cluster.members.active.length, Math.floor(writer / regions) + 1);
   const nowMs = stableAcrossRetries(call, 'now', () => wallMsOf(call));
   // A fallback may have dropped entries that it added in this millisecond.
   const offset = isSloppy ? system.random.u48() % maxBlockOffset : 0;

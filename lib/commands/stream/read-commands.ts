@@ -205,7 +205,15 @@ function readSource(call: CommandContext, source: Source, request: ReadRequest):
   const { consumer, minIdleMs, noAck } = reader;
   const { notify } = createStreamContext(call, key, stream);
   const [nowMs, countsAttempts] = [wallMsOf(call), isRedis74(call.deps)];
-  const context: ConsumerContext = { stream, group, consumer, nowMs, notify, countsAttempts };
+  const context: ConsumerContext = {
+    stream,
+    group,
+    consumer,
+    nowMs,
+    notify,
+    countsAttempts,
+    mayMissOldWrites: call.deps.cluster.mayMissOldWrites,
+  };
   if (after !== undefined) return redeliverPending(context, after, maxCount);
   const claimed = minIdleMs === undefined ? [] : claimIdleEntries(context, minIdleMs, maxCount);
   const left = maxCount - claimed.length;

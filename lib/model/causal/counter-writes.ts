@@ -29,6 +29,8 @@ export interface CounterContext {
   outageAtMs(): number;
   /** True while a member is down. */
   isInOutage(): boolean;
+  /** True while a member is down, or the ring is linked to another region. */
+  mayHaveUnseenWriters(): boolean;
 }
 
 /** A single node has no concurrent writes to merge. */
@@ -37,6 +39,7 @@ export const singleNodeCounters: CounterContext = {
   isEnabled: () => false,
   outageAtMs: () => 0,
   isInOutage: () => false,
+  mayHaveUnseenWriters: () => false,
 };
 
 /** Records `next` as an increment of `previous`. A change to or from infinity is a reset. */

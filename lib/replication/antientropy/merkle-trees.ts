@@ -204,6 +204,12 @@ export class MerkleTrees implements RecordObserver {
     return { low: this.#slots[slot * 2] ?? 0, high: this.#slots[slot * 2 + 1] ?? 0 };
   }
 
+  isSlotEmpty(slot: number): boolean {
+    if (this.#isSlotHashValid[slot] === 0) this.#hashSlot(slot);
+    const { low, high } = this.#emptySlotHash;
+    return this.#slots[slot * 2] === low && this.#slots[slot * 2 + 1] === high;
+  }
+
   /**
    * Corrects a leaf by XORing `delta` into it. Any database will do, because `leaf` combines them
    * all.

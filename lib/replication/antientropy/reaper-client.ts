@@ -4,8 +4,9 @@ import { RedisError } from '../../base/errors.ts';
 import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import type { PeerId } from '../../cluster/transport/transport.ts';
 import type { ShareReport } from '../../model/counters/folding.ts';
+import { slotSetBytes } from '../../model/ring/slot-set.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
-import type { ReaperDeps } from './reaper-deps.ts';
+import type { ReaperDeps, ReaperSteps } from './reaper-deps.ts';
 import {
   decodeShareReport,
   encodeLeafHashes,
@@ -19,7 +20,7 @@ import type { ReaperService } from './reaper-service.ts';
 
 const timeoutMs = 10_000;
 
-export class ReaperClient {
+export class ReaperClient implements ReaperSteps {
   readonly #deps: ReaperDeps;
   readonly #service: ReaperService;
 
@@ -68,39 +69,44 @@ export class ReaperClient {
     return agreed;
   }
 
-  /**
-   * Sends `entries` to all `peers`. `runLocally` supplies this node's response if it is one of
-   * them.
-   */
-  broadcast(
-    peers: readonly PeerId[],
-    kind: number,
-    entries: readonly PurgeEntry[],
-    runLocally: () => Promise<Buffer>,
-  ): Promise<readonly Buffer[]> {
-    return this.#callAll(
-      peers,
-      kind,
-      encodePurgeEntries(this.#deps.ring.version, entries),
-      runLocally,
-    );
+  /** Has all `owners` drop the entries that have not changed since they were confirmed. */
+  purge(owners: readonly PeerId[], entries: readonly PurgeEntry[]): Promise<unknown> {
+    const body = encodePurgeEntries(this.#deps.ring.version, entries);
+    return this.#callAll(owners, peerKinds.purge, body, () => this.#service.purge(entries));
   }
 
-  #callAll(
+  /**
+   * Returns a bitmap of the slots in which any of `holders` has hints or unowned records, or with
+   * `isRecent` has had them during the grace period.
+   */
+  async straySlots(holders: readonly PeerId[], isRecent: boolean): Promise<Buffer> {
+    const responses = await this.#callAll(
+      holders,
+      isRecent ? peerKinds.recentStrays : peerKinds.strays,
+      encodePurgeEntries(this.#deps.ring.version, []),
+      () => (isRecent ? this.#service.recentStraySlots() : this.#service.straySlots()),
+    );
+    const slots = Buffer.alloc(slotSetBytes);
+    for (const response of responses)
+      for (const [at, byte] of response.entries()) slots[at] = (slots[at] ?? 0) | byte;
+    return slots;
+  }
+
+  async #callAll(
     peers: readonly PeerId[],
     kind: number,
     body: Buffer,
     runLocally: () => Promise<Buffer>,
   ): Promise<readonly Buffer[]> {
-    const { transport, ring } = this.#deps;
+    const { ring, shared, transport } = this.#deps;
     if (peers.length === 0) throw new RedisError('ERR no member owns this slot');
-    return Promise.all(
-      peers.map((peer): PromiseLike<Buffer> => {
-        if (peer === ring.self) return runLocally();
-        return transport
-          .call(peer, kind, body, timeoutMs)
-          .then((response) => Buffer.from(response));
-      }),
-    );
+    const responses = peers.map((peer): PromiseLike<Buffer | readonly Buffer[]> => {
+      if (peer === ring.self) return runLocally();
+      return (
+        shared?.call(peer, kind, body) ??
+        transport.call(peer, kind, body, timeoutMs).then((response) => Buffer.from(response))
+      );
+    });
+    return (await Promise.all(responses)).flat();
   }
 }

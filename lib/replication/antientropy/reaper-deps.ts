@@ -1,22 +1,26 @@
 /** The dependencies of the tombstone reaper. They are assembled in `anti-entropy-tasks.ts`. */
 
+import type { Hash64 } from '../../base/keyed-hash.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { BackgroundThrottle } from '../../base/runtime/admission-controller.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import type { PeerId, Transport } from '../../cluster/transport/transport.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
-import type { Fold } from '../../model/counters/folding.ts';
+import type { Fold, ShareReport } from '../../model/counters/folding.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { MerkleTrees } from './merkle-trees.ts';
+import type { PurgeEntry } from './reaper-messages.ts';
 
 export interface ReaperRing {
   readonly self: PeerId;
-  /** The version of the only active layout. */
+  /** Increases with the version of the only active layout, and with that of the list of regions. */
   readonly version: number;
   /** All nodes that may hold data: the members, and nodes that are still leaving. */
   readonly holders: readonly PeerId[];
+  /** True if this node purges its dead records by itself (storage/replica/sweeper.ts). */
+  readonly isAlone: boolean;
   /** True if exactly one layout is active and all members that are up use it. */
   readonly isLayoutStable: boolean;
   /** True if the layout is stable and all `holders` are up. */
@@ -25,7 +29,33 @@ export interface ReaperRing {
   ownersOf(slot: number): readonly PeerId[];
 }
 
+/** The other regions' part in reaping (replication/regions/reaper-relay.ts). */
+export interface SharedReaping {
+  /** Increases whenever a region is admitted or removed. */
+  readonly tableVersion: number;
+  /** Returns the view for this node's reaper, in which each other region is an owner of every slot. */
+  extend(ring: ReaperRing): ReaperRing;
+  /** Returns a region's replies, or undefined if `peer` is a member of this ring. */
+  call(peer: PeerId, kind: number, body: Buffer): PromiseLike<readonly Buffer[]> | undefined;
+  /** Starts to relay the steps of another region's reaper. */
+  serve(ring: ReaperRing, client: ReaperSteps): void;
+  /** Throws a `RedisError` unless a purge would leave this region distinguishable from a restored one. */
+  requireRecentContact(): void;
+  /** Called by the driver before it purges the records that were confirmed by this ring time. */
+  onPurge(confirmedUpToMs: number): void;
+  onPurged(recordKey: RecordKey, hash: Hash64): void;
+}
+
+/** See `ReaperClient`. */
+export interface ReaperSteps {
+  agreed(owners: readonly PeerId[], entries: readonly PurgeEntry[]): Promise<PurgeEntry[]>;
+  purge(owners: readonly PeerId[], entries: readonly PurgeEntry[]): Promise<unknown>;
+  straySlots(holders: readonly PeerId[], isRecent: boolean): Promise<Buffer>;
+  shareReports(owners: readonly PeerId[], recordKey: RecordKey): Promise<ShareReport[]>;
+}
+
 export interface ReaperDeps {
+  readonly shared?: SharedReaping | undefined;
   readonly system: System;
   readonly transport: Transport;
   readonly background: BackgroundThrottle;

@@ -215,7 +215,10 @@ export class ReaperService {
         await replica.maintenance.cover(recordKey, seen ?? emptyVersionVector, isUnchanged);
       // An element may have arrived since. Purging the tombstone that covers it would resurrect it.
       else if (this.#mayHaveElements(recordKey) && !(await this.#deps.isEmpty(recordKey))) return;
-      else if (await replica.maintenance.drop(recordKey, isUnchanged)) this.reaped += 1;
+      else if (await replica.maintenance.drop(recordKey, isUnchanged)) {
+        this.reaped += 1;
+        this.#deps.shared?.onPurged(recordKey, entry);
+      }
     };
     await Promise.all(this.timed(() => entries.map(purgeOne)));
     return emptyBytes;
@@ -229,6 +232,7 @@ export class ReaperService {
     const { system, graceMs } = this.#deps;
     const sinceMs = system.clock.monotonicMs() - graceMs;
     if (this.#startedAtMs > sinceMs) throw new RedisError('ERR this node has just started');
+    this.#deps.shared?.requireRecentContact();
     return this.#deps.recentStraySlots(sinceMs);
   }
 

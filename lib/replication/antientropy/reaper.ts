@@ -29,13 +29,13 @@
  * key's version vector covers them, so that none reappears in the next generation of the key.
  *
  * The preferred coordinator of each partition drives the protocol. A single node purges records
- * without it (storage/replica/sweeper.ts), and uses it only for trimming.
+ * without it (storage/replica/sweeper.ts), and uses it only for trimming. Among linked regions, only the
+ * oldest one drives it, and each of the others takes part like one more owner.
  */
 
 import { Worker } from '../../base/runtime/worker.ts';
-import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import { isTransientError, type PeerId } from '../../cluster/transport/transport.ts';
-import { SlotSet, slotSetBytes } from '../../model/ring/slot-set.ts';
+import { SlotSet } from '../../model/ring/slot-set.ts';
 import { type CleanupIndexKind, parseCleanupIndexKey } from '../../storage/engine/keys.ts';
 import { parseRecordKey, type RecordKey } from '../../storage/records/record-key.ts';
 import { processCleanupEntry } from '../../storage/replica/cleanup-entry.ts';
@@ -141,7 +141,7 @@ export class Reaper {
   async #round(): Promise<void> {
     const { ring, system } = this.#deps;
     if (!ring.isHealthy) return;
-    if (ring.version !== this.#version || ring.holders.join() !== this.#holders) this.#reset();
+    if (this.#hasRingChanged()) this.#reset();
     try {
       // Retry the confirm requests that failed in the previous round.
       await this.#confirm([], 1);
@@ -153,7 +153,7 @@ export class Reaper {
       await this.#confirm(await this.#findTrimCandidates(), 1);
       await this.#purgeImmediate();
       await this.#purgeAfterGrace();
-      await this.#folder.foldDue(() => this.#recentStraySlots());
+      await this.#folder.foldDue(() => this.#straySlots(true));
     } catch (error) {
       if (!isTransientError(error)) throw error;
       this.#worker.reportFailure(error.message);
@@ -168,6 +168,11 @@ export class Reaper {
     return this.#deps.graceMs + 2 * roundIntervalMs;
   }
 
+  #hasRingChanged(): boolean {
+    const { ring } = this.#deps;
+    return ring.version !== this.#version || ring.holders.join() !== this.#holders;
+  }
+
   /** Discards all confirmations, which become invalid when the layout changes or a node leaves. */
   #reset(): void {
     const { replica, ring, store } = this.#deps;
@@ -178,7 +183,7 @@ export class Reaper {
     this.#toRead = [];
     this.#candidates = new Map();
     replica.pruneCandidates.requeue();
-    const indexes = ring.holders.length === 1 ? [] : (['expired', 'deleted'] as const);
+    const indexes = ring.isAlone ? [] : (['expired', 'deleted'] as const);
     this.#due = new Map(
       indexes.map((name) => [name, new CleanupIndexReader(store, name, this.#revisitMs)]),
     );
@@ -297,9 +302,7 @@ export class Reaper {
    */
   async #purgeImmediate(): Promise<void> {
     if (this.#immediate.length === 0) return;
-    const strays = await this.#collectStraySlots(peerKinds.strays, () =>
-      this.#service.straySlots(),
-    );
+    const strays = await this.#straySlots(false);
     await awaitAll(
       this.#immediate.splice(0).map(async ({ entries, ...batch }) => {
         await this.#purge({ ...batch, isSorted: false }, entries, strays);
@@ -316,7 +319,9 @@ export class Reaper {
     const cutoffMs = system.clock.monotonicMs() - this.#deps.graceMs;
     const eligible = [...this.#waiting].filter(({ confirmedAtMs }) => confirmedAtMs <= cutoffMs);
     if (eligible.length === 0) return;
-    const blockedSlots = await this.#recentStraySlots();
+    const confirmedUpToMs = system.clock.wallMs() - this.#deps.graceMs;
+    const blockedSlots = await this.#straySlots(true);
+    this.#deps.shared?.onPurge(confirmedUpToMs);
     for (const batch of this.#sorted(eligible)) {
       this.#waiting.delete(batch);
       const { entries } = decodePurgeEntries(batch.message);
@@ -333,13 +338,11 @@ export class Reaper {
     entries: readonly PurgeEntry[],
     blockedSlots: SlotSet,
   ): Promise<boolean> {
-    if (this.#deps.ring.version !== this.#version || this.#worker.isStopped) return false;
+    if (this.#hasRingChanged() || this.#worker.isStopped) return false;
     const purgeable = entries.filter(({ recordKey }) => !blockedSlots.has(recordKey.slot));
     const blocked = entries.filter(({ recordKey }) => blockedSlots.has(recordKey.slot));
     if (blocked.length > 0) this.#enqueue(batch, blocked);
-    const runLocally = (): Promise<Buffer> => this.#service.purge(purgeable);
-    if (purgeable.length > 0)
-      await this.#owners.broadcast(batch.owners, peerKinds.purge, purgeable, runLocally);
+    if (purgeable.length > 0) await this.#owners.purge(batch.owners, purgeable);
     // The elements are now covered, so their keys can be purged next.
     for (const { action, recordKey } of purgeable)
       if (action === 'end') this.#toRead.push({ recordKey });
@@ -364,22 +367,8 @@ export class Reaper {
     return sorted;
   }
 
-  #recentStraySlots(): Promise<SlotSet> {
-    return this.#collectStraySlots(peerKinds.recentStrays, () => this.#service.recentStraySlots());
-  }
-
-  /**
-   * Queries all nodes and returns the slots in which any of them reports hints or unowned records.
-   */
-  async #collectStraySlots(kind: number, runLocally: () => Promise<Buffer>): Promise<SlotSet> {
-    const { holders } = this.#deps.ring;
-    const responses = await this.#owners.broadcast(holders, kind, [], runLocally);
-    const blockedSlots = Buffer.alloc(slotSetBytes);
-    for (const response of responses) {
-      for (const [at, byte] of response.entries())
-        blockedSlots[at] = (blockedSlots[at] ?? 0) | byte;
-    }
-    return new SlotSet(blockedSlots);
+  async #straySlots(isRecent: boolean): Promise<SlotSet> {
+    return new SlotSet(await this.#owners.straySlots(this.#deps.ring.holders, isRecent));
   }
 }
 

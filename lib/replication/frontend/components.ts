@@ -25,6 +25,7 @@ import type { DamageTracker } from '../quorum/damage-tracker.ts';
 import type { LeadershipView, OperationSettings, SlotHashes, TermsView } from '../quorum/deps.ts';
 import type { ExpiryBarrier } from '../quorum/expiry-barrier.ts';
 import type { PendingCommits } from '../quorum/pending-commits.ts';
+import type { RegionHooks } from '../quorum/region-hooks.ts';
 import type { SloppyWriteTracker } from '../quorum/sloppy-write-tracker.ts';
 import type { SpareCopies } from '../quorum/spare-copies.ts';
 import type { UnfencedWrites } from '../quorum/unfenced-writes.ts';
@@ -37,6 +38,8 @@ export interface ReplicationComponents {
   readonly acceptorStore: AcceptorStore;
   readonly failover: Failover;
   readonly fullDisks: Pick<FullDisks, 'isFull'>;
+  /** Undefined unless the node has a `region`. */
+  readonly regions: RegionHooks | undefined;
   readonly sloppyWrites: SloppyWriteTracker;
   readonly spareCopies: SpareCopies;
   readonly transport: Transport;

@@ -4,7 +4,7 @@ import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import { majorityOf } from '../../cluster/membership/paxos.ts';
 import { singleNodeCounters } from '../../model/causal/counter-writes.ts';
-import type { KeyLocator } from '../../storage/records/record-key.ts';
+import type { KeyLocator, RecordKey } from '../../storage/records/record-key.ts';
 import { distinctSlots } from '../../storage/records/record-key.ts';
 import type { Coordinator, KeysCoordinator, QuorumOverrides } from '../operations/coordinator.ts';
 import { defaultPolicy } from '../operations/quorum-policy.ts';
@@ -120,7 +120,7 @@ export function createRingBackend(
     locator,
     limits: () => settings().limits,
     mayUseNewForms: () => ring.allSupport('version-0.4'),
-    counterContext: watchCounterContexts(ring, leadership, system.clock),
+    counterContext: watchCounterContexts(ring, leadership, system.clock, deps.regions),
     // The timestamp must be above every member's, and above any write that was read.
     issueFlushTimestamp: (txn, dbs, read) => {
       const newest = txn.once(() => chooseFlushTimestamp(deps, dbs));
@@ -136,13 +136,20 @@ export function createRingBackend(
 }
 
 function createOwnersView(
-  { replica, ring, settings, sloppyWrites }: ReplicationComponents,
+  { regions, replica, ring, settings, sloppyWrites }: ReplicationComponents,
   unackedPops: Pick<UnackedPops, 'holdsPopOf'>,
 ): KeyOwnersView {
   const countDown = (members: readonly number[]): number => members.length - ring.countUp(members);
+  const isLinked = (): boolean => regions?.isLinked() === true;
+  const mayMissHints = ({ slot }: RecordKey): boolean =>
+    sloppyWrites.areUndelivered ||
+    (countDown(ring.active) > 0 && ring.fallbacksOf(slot).length > 0);
   return {
     ownActor: () => replica.actors.epoch,
-    areAllUp: ({ slot }) => countDown(ring.ownersOf(slot)) === 0,
+    isLinked,
+    gaplessUpTo: (recordKey) => (mayMissHints(recordKey) ? 0 : (regions?.gaplessUpTo() ?? 0)),
+    reconcileAfter: (recordKey, timestamp) => regions?.reconcileAfter(recordKey, timestamp),
+    areAllUp: ({ slot }) => countDown(ring.ownersOf(slot)) === 0 && !isLinked(),
     areUpgraded: () => ring.allSupport('version-0.4'),
     quorumsOverlap: ({ db, slot }) => {
       const { r, w } = settings().quorum(db);
@@ -152,12 +159,10 @@ function createOwnersView(
     mayMissWrites: ({ db, slot }) => {
       const down = countDown(ring.ownersOf(slot));
       if (down > 0 && down >= Math.min(settings().quorum(db).w, majorityOf(ring.n))) return true;
-      return !ring.isOwner(slot);
+      return !ring.isOwner(slot) || isLinked();
     },
     areSloppyWritesPending: () => sloppyWrites.areUndelivered,
-    mayMissSloppyWrites: ({ slot }) =>
-      sloppyWrites.areUndelivered ||
-      (countDown(ring.active) > 0 && ring.fallbacksOf(slot).length > 0),
+    mayMissSloppyWrites: (recordKey) => mayMissHints(recordKey) || isLinked(),
     holdsPop: (recordKey) => unackedPops.holdsPopOf(recordKey),
     reconcile: (recordKey) => replica.elements.markInconsistent(recordKey),
   };

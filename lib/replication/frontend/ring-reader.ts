@@ -7,6 +7,7 @@ import {
   noop,
   runWithCallbacks,
 } from '../../base/maybe-promise.ts';
+import { maxRegions } from '../../cluster/regions/table-core.ts';
 import type { Record } from '../../model/causal/record.ts';
 import { isSameSet } from '../../model/ring/preference-list.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
@@ -281,7 +282,14 @@ export class RingReader implements KeyspaceReader, GroupReader {
     return ring.ownersOf(locator.locate(db, key).slot).map((member) => ring.nameOf(member));
   }
 
+  /** Linked regions interleave their numbers (rule: unique stream IDs). */
   preferenceIndex(db: number, key: Buffer): number {
+    const region = this.#deps.regions?.ownNumber();
+    const index = this.#indexInRing(db, key);
+    return region === undefined ? index : maxRegions * index + region;
+  }
+
+  #indexInRing(db: number, key: Buffer): number {
     const { ring, locator } = this.#deps;
     const owners = ring.coordinatorsOf(locator.locate(db, key).slot);
     const index = owners.indexOf(ring.self);

@@ -18,15 +18,17 @@ import type { Replica } from '../../storage/replica/replica.ts';
 import { queryAllMembers } from '../messaging/query-members.ts';
 import type { OperationCounts } from '../operations/operation-counts.ts';
 import type { PeerCallDeps } from '../quorum/deps.ts';
+import type { RegionHooks } from '../quorum/region-hooks.ts';
 
 export interface FlushRequest {
   readonly timestamp: Timestamp;
   readonly dbs: readonly number[];
 }
 
-interface FlushDeps extends PeerCallDeps {
+export interface FlushDeps extends PeerCallDeps {
   readonly counts: OperationCounts;
   readonly newestTimestamp: () => Timestamp;
+  readonly regions: RegionHooks | undefined;
   readonly replica: Replica;
   readonly store: Store;
 }
@@ -55,6 +57,7 @@ export async function chooseFlushTimestamp(
     throw new RedisError('CLUSTERDOWN this node is not accepting writes; nothing was flushed');
   }
   requireMembers(deps, dbs, reachableMembers(deps));
+  const elsewhere = deps.regions === undefined ? 0 : await deps.regions.prepareFlush(dbs);
   const newest = await queryAllMembers(deps, peerKinds.newestTimestamp, Buffer.alloc(0), {
     runLocally: () => deps.newestTimestamp(),
     decode: decodeTimestamp,
@@ -66,7 +69,7 @@ export async function chooseFlushTimestamp(
     newest.map(({ member }) => member),
   );
   const ahead = timestampFromMs(system.clock.wallMs() + propagationMs);
-  return Math.max(ahead, ...newest.map(({ response }) => response));
+  return Math.max(ahead, elsewhere, ...newest.map(({ response }) => response));
 }
 
 /**
@@ -78,6 +81,7 @@ export async function sendFlush(deps: FlushDeps, request: FlushRequest): Promise
   const reachable = reachableMembers(deps).length;
   // A member behind a broken link keeps writing, and learns of the flush from the others' pings.
   const isPropagated = reachable < ring.retained.length && sleepFor(system.timers, propagationMs);
+  const unconfirmedRegions = deps.regions?.flush(encodeFlush(request));
   const confirmed = await queryAllMembers(deps, peerKinds.flush, encodeFlush(request), {
     runLocally: () => replica.flush(request.dbs, request.timestamp),
     decode: () => undefined,
@@ -85,8 +89,10 @@ export async function sendFlush(deps: FlushDeps, request: FlushRequest): Promise
   });
   await isPropagated;
   const needed = Math.max(reachable, neededMembers(deps, request.dbs));
-  if (confirmed.length >= needed) return;
+  const [region] = unconfirmedRegions === undefined ? [] : await unconfirmedRegions;
+  if (confirmed.length >= needed && region === undefined) return;
   counts.writesUncertain += 1;
+  if (region !== undefined) throw new RedisError(`UNCERTAIN not acknowledged by region ${region}`);
   throw new RedisError(`UNCERTAIN acknowledged by ${confirmed.length} of ${needed} members`);
 }
 

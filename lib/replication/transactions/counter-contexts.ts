@@ -4,12 +4,14 @@ import type { Clock } from '../../base/runtime/interfaces.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { CounterContext } from '../../model/causal/counter-writes.ts';
 import type { LeadershipView } from '../quorum/deps.ts';
+import type { RegionHooks } from '../quorum/region-hooks.ts';
 
 /** Returns a function that provides the context for a key's slot. */
 export function watchCounterContexts(
   ring: RingView,
   leadership: Pick<LeadershipView, 'stalledSince'>,
   clock: Clock,
+  regions: Pick<RegionHooks, 'isLinked'> | undefined,
 ): (slot: number) => CounterContext {
   const findDown = (): readonly number[] => ring.active.filter((member) => ring.isDown(member));
   const now = (): { wallMs: number; monotonicMs: number } => ({
@@ -31,6 +33,7 @@ export function watchCounterContexts(
       return outage.wallMs;
     },
     isInOutage: () => down.length > 0,
+    mayHaveUnseenWriters: () => down.length > 0 || regions?.isLinked() === true,
   };
   const fallback = { ...owner, isFallback: true };
   return (slot) => (ring.isOwner(slot) ? owner : fallback);

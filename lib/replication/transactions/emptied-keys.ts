@@ -6,6 +6,7 @@
  */
 
 import { emptyBytes } from '../../base/bytes.ts';
+import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import { keyTimeOf } from '../../model/causal/key-times.ts';
 import {
   plainSibling,
@@ -24,10 +25,19 @@ import { coversPacks, dotsOfPacks } from '../../storage/records/packed-elements.
 import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { StagedRecord } from '../../storage/replica/staged-record.ts';
 
-/** The coordinator's view of the owners of its keys. */
+/**
+ * The coordinator's view of the owners of its keys. Another region counts as owners that are down, and
+ * that accept writes which may arrive in any order.
+ */
 export interface KeyOwnersView {
   /** Returns the actor under which this node writes elements. */
   ownActor(): Actor;
+  /** True if another region may write the keys. */
+  isLinked(): boolean;
+  /** In a linked ring, a quorum has every acknowledged write up to this timestamp (rule: region gaps). */
+  gaplessUpTo(recordKey: RecordKey): Timestamp;
+  /** Like `reconcile`, once `gaplessUpTo` has reached the timestamp. */
+  reconcileAfter(recordKey: RecordKey, timestamp: Timestamp): void;
   /** True if all owners of the key are reachable. */
   areAllUp(recordKey: RecordKey): boolean;
   /** True if all members run 0.4.0 or later. */
@@ -72,7 +82,7 @@ export function maySupersedeAllElements(
  * has left its mark on the key.
  */
 function mayHaveGaps(meta: StagedRecord, owners: KeyOwnersView): boolean {
-  if (owners.areSloppyWritesPending()) return true;
+  if (owners.areSloppyWritesPending() || owners.isLinked()) return true;
   const hadSloppyWrites = keyTimeOf(meta, 'resolved') > 0 || meta.isProvisional;
   return hadSloppyWrites && owners.mayMissSloppyWrites(meta.recordKey);
 }
@@ -110,6 +120,7 @@ export function createOwnElementsTombstone(
 
 /**
  * Returns the writes that have no gaps here: this node's, packs, and snapshots, which are never sloppy.
+ * Another region's snapshots and elements count once they are old enough (rule: region gaps).
  * The pack of a concurrent creation with another type is left out, because it must survive.
  */
 function completeWrites(meta: StagedRecord, owners: KeyOwnersView): VersionVector {
@@ -118,8 +129,25 @@ function completeWrites(meta: StagedRecord, owners: KeyOwnersView): VersionVecto
   const packs = meta.collection.packs.filter(({ kind }) => kind === meta.visibleCollectionKind);
   const written = seen.filter(({ actor }) => actor === own || actor === snapshotActor(own));
   const owned = coversPacks(written, packs) ? written : joinVectors(written, dotsOfPacks(packs));
-  const hasSnapshots = snapshots.length > 0 && owners.quorumsOverlap(meta.recordKey);
-  return hasSnapshots ? joinVectors(owned, snapshots) : owned;
+  if (!owners.quorumsOverlap(meta.recordKey)) return owned;
+  if (!owners.isLinked()) return snapshots.length > 0 ? joinVectors(owned, snapshots) : owned;
+  const upTo = owners.gaplessUpTo(meta.recordKey);
+  return joinVectors(
+    owned,
+    seen.filter(({ timestamp }) => timestamp <= upTo),
+  );
+}
+
+/**
+ * Returns true, and schedules another reconciliation, if writes of another region that belong to the
+ * key's present state may not have arrived yet (rule: region gaps).
+ */
+export function awaitOtherRegions(meta: StagedRecord, owners: KeyOwnersView | undefined): boolean {
+  if (owners?.isLinked() !== true) return false;
+  const newest = Math.max(0, ...joinVectors(meta.vv, meta.elements).map((dot) => dot.timestamp));
+  if (newest <= owners.gaplessUpTo(meta.recordKey)) return false;
+  owners.reconcileAfter(meta.recordKey, newest);
+  return true;
 }
 
 /** Returns a tombstone that supersedes the key and only those element writes that `covered` has. */

@@ -429,7 +429,7 @@ export class KeyElements {
     const collection = this.#collection();
     // The owners that are down may have rewritten the element in a bulk removal or changed its expiry.
     const mayBeKept = this.#mayMissWrites();
-    const mayBeChunked = mayBeKept && elements.size > maxIndividualRemovals;
+    const mayBeChunked = mayBeKept && elements.size > maxIndividualRemovals && !this.#isLinked();
     const dot =
       collection.snapshots.length > 0 || mayBeChunked ? undefined : staged.issue(staged.vv);
     const isContended = mayBeKept || this.#mayMissIncrements();
@@ -473,8 +473,14 @@ export class KeyElements {
   #mayMissWrites(): boolean {
     const { recordKey } = this.#meta;
     const context = this.#changes.counterContext(recordKey);
-    if (!context.isInOutage() || !context.isEnabled()) return false;
+    if (!context.mayHaveUnseenWriters() || !context.isEnabled()) return false;
+    // No region removes elements in bulk, so only the expiry of a field rewrites one.
+    if (this.#isLinked()) return this.kind === 'hash';
     return this.#changes.ringOwners()?.mayMissWrites(recordKey) === true;
+  }
+
+  #isLinked(): boolean {
+    return this.#changes.ringOwners()?.isLinked() === true;
   }
 
   /** True if an unreachable owner may be incrementing the elements. */
@@ -482,7 +488,7 @@ export class KeyElements {
     if (counterTypeOf(this.kind) === undefined) return false;
     const { recordKey } = this.#meta;
     const context = this.#changes.counterContext(recordKey);
-    if (!context.isInOutage() || !context.isEnabled()) return false;
+    if (!context.mayHaveUnseenWriters() || !context.isEnabled()) return false;
     return this.#changes.ringOwners()?.areAllUp(recordKey) === false;
   }
 

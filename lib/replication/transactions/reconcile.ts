@@ -77,6 +77,11 @@ export function planReconciliation(staged: StagedRecord): Reconciliation {
   });
 }
 
+/** True if the plan only restores a collection for its elements, which is right even if some are missing. */
+export function onlyRevives({ collection, record }: StagedRecord): boolean {
+  return !holdsCollection(record) && survivingKind(collection) !== 0;
+}
+
 /** Returns the code of any kind that has elements, or 0 if there is none. */
 function survivingKind(collection: Collection): number {
   const { anyKind } = collection;

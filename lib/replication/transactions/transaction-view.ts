@@ -56,6 +56,7 @@ import type { Quorum } from '../operations/quorum-policy.ts';
 import { executeFold, executePut, executeUpdate } from '../operations/update-core.ts';
 import { DatabaseView } from './database-view.ts';
 import {
+  awaitOtherRegions,
   createOwnElementsTombstone,
   type KeyOwnersView,
   mustDeleteIndividually,
@@ -64,7 +65,7 @@ import { KeyElements, type PoppedElements, type TransactionChanges } from './key
 import { keyTimeFor, stampKeyTime, withEndTime } from './key-time-writes.ts';
 import { type AmendRecord, PackDraft } from './pack-draft.ts';
 import { PatchedValues, toStringPatch } from './patched-values.ts';
-import { planReconciliation, survivingCollection } from './reconcile.ts';
+import { onlyRevives, planReconciliation, survivingCollection } from './reconcile.ts';
 import { type RecordAccess, RemoteRecords } from './record-operations.ts';
 import type { KeyChange, RemoteLogs } from './remote-logs.ts';
 import {
@@ -399,10 +400,12 @@ export class TransactionView implements Coordinator, TransactionChanges, StringC
     const staged = this.#open(db, key);
     if (this.#lacksElements(staged)) return;
     const reconciliation = planReconciliation(staged);
+    if (reconciliation === undefined) return;
+    if (!onlyRevives(staged) && awaitOtherRegions(staged, this.ringOwners())) return;
     if (reconciliation === 'delete') {
       if (!this.#mustKeepExpiry(staged)) this.#deleteEmptied(staged);
     } else if (typeof reconciliation === 'string') this.elements(db, key, reconciliation).revive();
-    else if (reconciliation !== undefined) this.change(staged, reconciliation);
+    else this.change(staged, reconciliation);
   }
 
   /** True if elements that are still in hints would recreate a deleted key without its expiry. */
@@ -416,8 +419,9 @@ export class TransactionView implements Coordinator, TransactionChanges, StringC
     const owners = this.ringOwners();
     const mayMiss = owners?.mayMissSloppyWrites(staged.recordKey) === true;
     const tombstone = mayMiss ? createOwnElementsTombstone(staged, owners) : undefined;
-    if (tombstone === undefined) this.#updateAny(staged, { kind: 'delete' }, undefined);
-    else this.change(staged, tombstone);
+    if (tombstone !== undefined) this.change(staged, tombstone);
+    else if (!awaitOtherRegions(staged, owners))
+      this.#updateAny(staged, { kind: 'delete' }, undefined);
   }
 
   foldCounter(recordKey: RecordKey, fold: Fold): void {
@@ -564,7 +568,8 @@ export class TransactionView implements Coordinator, TransactionChanges, StringC
   }
 
   #collectionDeletedInOutage({ recordKey }: StagedRecord, update: Update): KeyElements | undefined {
-    if (update.kind !== 'delete' || !this.counterContext(recordKey).isInOutage()) return undefined;
+    if (update.kind !== 'delete' || !this.counterContext(recordKey).mayHaveUnseenWriters())
+      return undefined;
     return this.anyElements(recordKey.db, recordKey.key);
   }
 

@@ -1,5 +1,6 @@
 import { backupCommand } from './backup.ts';
 import { importCommands } from './import.ts';
+import { regionCommands } from './region.ts';
 import { ringCommands } from './ring.ts';
 import { statusCommands } from './status.ts';
 import type { ToolCommand } from './tool.ts';
@@ -9,6 +10,7 @@ import { verifyCommand } from './verify.ts';
 export const toolCommands: readonly ToolCommand[] = [
   statusCommands,
   ringCommands,
+  regionCommands,
   importCommands,
   verifyCommand,
   backupCommand,

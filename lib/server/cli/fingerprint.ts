@@ -6,7 +6,7 @@
 import { createHash, type Hash } from 'node:crypto';
 import { RedisError } from '../../base/errors.ts';
 import { WeightedSemaphore } from '../../base/runtime/weighted-semaphore.ts';
-import { HllSketch } from '../../commands/hyperloglog/sketch.ts';
+import { HllSketch } from '../../model/hyperloglog/sketch.ts';
 import type { Argument, Connection } from './connection.ts';
 import { isTemporary, ServerError } from './errors.ts';
 

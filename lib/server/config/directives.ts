@@ -9,6 +9,7 @@ import { backupDirectives } from './backup-directives.ts';
 import { clusterDirectives } from './cluster-directives.ts';
 import { evictionDirectives } from './eviction-directives.ts';
 import { importDirectives } from './import-directives.ts';
+import { regionDirectives } from './region-directives.ts';
 import { renameCommandValue } from './rename-command.ts';
 import { sentinelDirectives } from './sentinel-directives.ts';
 import { tlsDirectives } from './tls-directives.ts';
@@ -73,6 +74,7 @@ export const directives: readonly SupportedDirective[] = [
       'HTTP port for the web console, /metrics and the probes /livez, /readyz and /health; 0 means none.',
   },
   ...sentinelDirectives,
+  ...regionDirectives,
   {
     name: 'protected-mode',
     default: 'yes',

@@ -6,7 +6,18 @@
 import { statSync } from 'node:fs';
 
 export const toolCommandNames: readonly string[] = [
-  ...['status', 'health', 'wait', 'ring', 'import', 'verify', 'backup', 'restore', 'help'],
+  ...[
+    'status',
+    'health',
+    'wait',
+    'ring',
+    'region',
+    'import',
+    'verify',
+    'backup',
+    'restore',
+    'help',
+  ],
 ];
 
 const switches = ['--tls', '--insecure', '--json', '-y', '--yes', '--no-auth-warning'];

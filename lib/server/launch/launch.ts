@@ -142,6 +142,7 @@ export async function launch(
       }),
       backupTarget: openBackupTarget(directory, config.text('backup-dir')),
       transport,
+      regionTransport: peers.createRegionTransport(new TcpSockets(log, 'region-port')),
       clients,
       traffic: clients,
       connectToSource: (host, sourcePort, usesTls) =>

@@ -142,6 +142,8 @@ export class LiveImport implements ImportDeps {
   follow({ host, port, ...options }: ImportRequest): Promise<'started' | 'unchanged'> {
     return this.#serialize(async () => {
       const { deps } = this.#call;
+      if (deps.cluster.regions?.isLinked === true)
+        throw new RedisError('ERR a live import needs a ring that is not linked to other regions');
       const answered = await this.#exchange.run();
       const before = this.#record;
       const { isActive, failure } = before;

@@ -11,7 +11,14 @@ import { takeArguments } from '../launch/arguments.ts';
 import { listenForSignals, setSignalHandlers } from '../launch/signals.ts';
 import { formatLogLine } from './log-line.ts';
 import { NodeProcess } from './node-process.ts';
-import { type ClusterPlan, host, planCluster, usage, validateNodeDirectories } from './plan.ts';
+import {
+  type ClusterPlan,
+  host,
+  type NodePlan,
+  planCluster,
+  usage,
+  validateNodeDirectories,
+} from './plan.ts';
 import { isPortFree, seesAllMembersUp } from './probe.ts';
 
 const probeIntervalMs = 100;
@@ -44,9 +51,9 @@ class Cluster {
   }
 
   async #awaitReady(): Promise<void> {
-    const { nodes, password } = this.#plan;
+    const { nodes, password, ringSize } = this.#plan;
     for (const { port } of nodes) {
-      while (!(await seesAllMembersUp(port, password, nodes.length))) {
+      while (!(await seesAllMembersUp(port, password, ringSize))) {
         if (this.#isStopping) return;
         await new Promise((resolve) => setTimeout(resolve, probeIntervalMs));
       }
@@ -72,14 +79,19 @@ class Cluster {
   }
 }
 
-function readyText({ nodes, seeds, dir }: ClusterPlan, started: readonly NodeProcess[]): string {
-  const rows = nodes.map(({ name, port, peerPort, metricsPort }, index) => {
+function readyText(
+  { nodes, ringSize, seeds, dir }: ClusterPlan,
+  started: readonly NodeProcess[],
+): string {
+  const rows = nodes.map(({ name, port, peerPort, metricsPort, region }, index) => {
     const pid = `pid ${started[index]?.pid ?? 0}`.padEnd(12);
     const url = metricsPort === 0 ? '' : `   console http://${host}:${metricsPort}/`;
-    return `  ${name.padEnd(4)}${pid}redis-cli -p ${port}   peers ${host}:${peerPort}${url}`;
+    const place = region === undefined ? '' : `region ${region.name}   `;
+    return `  ${name.padEnd(4)}${place}${pid}redis-cli -p ${port}   peers ${host}:${peerPort}${url}`;
   });
+  const rings = nodes.length === ringSize ? 'ring' : `${nodes.length / ringSize} linked regions`;
   return [
-    `ready: ring of ${nodes.length}, all nodes are up and accept commands, data in ${dir}`,
+    `ready: ${rings} of ${ringSize}, all nodes are up and accept commands, data in ${dir}`,
     ...rows,
     `  seeds ${seeds}`,
     '  any node serves any key; press Ctrl-C to stop the ring, or kill -9 a pid to test ' +
@@ -111,7 +123,9 @@ async function planOnFreePorts(
   if (plan === undefined) return undefined;
   const error = validateNodeDirectories(plan, listNodeDirectories(plan.dir));
   if (error !== undefined) throw new ConfigError(error);
-  for (const port of plan.nodes.flatMap((node) => [node.port, node.peerPort, node.metricsPort])) {
+  const portsOf = ({ port, peerPort, metricsPort, region }: NodePlan): number[] =>
+    [port, peerPort, metricsPort].concat(region?.port ?? []);
+  for (const port of plan.nodes.flatMap(portsOf)) {
     if (busyPorts.includes(port)) throw new ConfigError(`${host}:${port}: the port is in use`);
     if (!(await isPortFree(port))) return planOnFreePorts(args, [...busyPorts, port]);
   }

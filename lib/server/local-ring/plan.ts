@@ -4,7 +4,9 @@
  * other directives are passed to every node, and are validated here so that a mistake is reported
  * once instead of once per node.
  */
+
 import { splitAscii } from '../../base/ascii.ts';
+import { maxRegions } from '../../cluster/regions/table-core.ts';
 import { parseCommandLine } from '../config/command-line.ts';
 import { ConfReader } from '../config/conf-reader.ts';
 import { Config, ConfigError, findValueFileDirective } from '../config/config.ts';
@@ -16,6 +18,8 @@ export interface NodePlan {
   readonly peerPort: number;
   /** The port of the web console, or 0 if it is turned off. */
   readonly metricsPort: number;
+  /** Set if the cluster has several regions. */
+  readonly region?: { readonly name: string; readonly port: number };
   /** The node's data directory, inside the cluster directory. */
   readonly dir: string;
   /** The complete command-line arguments for the node. */
@@ -25,7 +29,9 @@ export interface NodePlan {
 export interface ClusterPlan {
   readonly dir: string;
   readonly nodes: readonly NodePlan[];
-  /** The value of `seeds`: the host:peerport of every node. */
+  /** The number of nodes in each ring. */
+  readonly ringSize: number;
+  /** The value of `seeds` in the first ring: the host:peerport of each of its nodes. */
   readonly seeds: string;
   /** The password used for readiness probes, or empty if there is none. */
   readonly password: string;
@@ -57,6 +63,11 @@ const reservedDirectives: ReadonlySet<string> = new Set([
   'peer-bind',
   'peer-port',
   'pidfile',
+  'region',
+  'region-announce-host',
+  'region-announce-port',
+  'region-port',
+  'region-seeds',
   'replace-node',
   'seeds',
   'tls-port',
@@ -67,11 +78,12 @@ const reservedDirectives: ReadonlySet<string> = new Set([
 const numberedPorts = /^(metrics|sentinel(-replica)?(-tls)?)-port$/;
 
 export const usage = `
-Usage: npm run cluster -- NODES [--port 7001] [--dir ./data] [--directive value ...]
+Usage: npm run cluster -- NODES [--regions 1] [--port 7001] [--dir ./data] [--directive value ...]
 
 A ring of NODES nodes on this machine: clients on ports 7001.., peers on 17001.., web consoles
 on 27001.., data in ./data/n1.. Other directives are passed to every node; --metrics-port and the
-Sentinel ports count up from the given port. Ctrl-C stops the ring.
+Sentinel ports count up from the given port. With --regions, each of 2 to 4 linked regions gets
+such a ring. Ctrl-C stops all nodes.
 `;
 
 /**
@@ -85,7 +97,11 @@ export function planCluster(
 ): ClusterPlan | undefined {
   const line = parseCommandLine(args);
   if (line.help) return undefined;
-  const count = parseNodeCount(line.file);
+  const ringSize = parseNodeCount(line.file);
+  const isRegions = ([name]: readonly [string, unknown]): boolean =>
+    name.toLowerCase() === 'regions';
+  const regions = parseRegionCount(line.directives.findLast(isRegions)?.[1], ringSize);
+  const count = ringSize * regions;
   const settings = new Config();
   const shared: string[] = [];
   const firstPorts = new Map<string, number>();
@@ -94,7 +110,7 @@ export function planCluster(
   for (const { directive, value } of directiveVariables(environment)) {
     if (numberedPorts.test(directive)) firstPorts.set(directive, Number(value));
   }
-  for (const [name, values] of line.directives) {
+  for (const [name, values] of line.directives.filter((given) => !isRegions(given))) {
     const directive = name.toLowerCase();
     const fileTarget = findValueFileDirective(directive)?.name;
     if (reservedDirectives.has(fileTarget ?? directive))
@@ -107,7 +123,7 @@ export function planCluster(
   const resolved = new Config();
   reader.apply(resolved);
   const firstPort = settings.isExplicitlySet('port') ? settings.number('port') : defaultFirstPort;
-  const lastPort = maxPort - peerPortOffset - count + 1;
+  const lastPort = maxPort - peerPortOffset - (regions > 1 ? 2 * count : count) + 1;
   if (firstPort < 1 || firstPort > lastPort) {
     throw new ConfigError(`--port must be between 1 and ${lastPort} for ${count} nodes`);
   }
@@ -120,7 +136,7 @@ export function planCluster(
       `--${directive} must be at most ${maxPort - count + 1} for ${count} nodes`,
     );
   }
-  const plan = buildPlan(count, firstPort, settings.text('dir'), shared, firstPorts);
+  const plan = buildPlan({ count, ringSize }, firstPort, settings.text('dir'), shared, firstPorts);
   return { ...plan, password: resolved.text('requirepass') };
 }
 
@@ -136,20 +152,28 @@ function defaultMetricsPort(
 }
 
 function buildPlan(
-  count: number,
+  { count, ringSize }: { readonly count: number; readonly ringSize: number },
   firstPort: number,
   dir: string,
   shared: readonly string[],
   firstPorts: ReadonlyMap<string, number>,
 ): Omit<ClusterPlan, 'password'> {
   const ports = Array.from({ length: count }, (_, index) => firstPort + index);
-  const seeds = ports.map((port) => `${host}:${port + peerPortOffset}`).join(',');
+  const addressesOf = (ring: number, offset: number): string =>
+    ports
+      .slice(ring * ringSize, (ring + 1) * ringSize)
+      .map((port) => `${host}:${port + offset}`)
+      .join(',');
+  /** The region ports follow the peer ports. */
+  const regionPortOffset = peerPortOffset + count;
   const nodes = ports.map((port, index) => {
     const name = `n${index + 1}`;
     const peerPort = port + peerPortOffset;
     const nodeDir = `${dir}/${name}`;
-    const seedArgs = count === 1 ? [] : ['--seeds', seeds];
-    const bootstrapArgs = count > 1 && index === 0 ? ['--bootstrap', 'yes'] : [];
+    const ring = Math.floor(index / ringSize);
+    const seedArgs = ringSize === 1 ? [] : ['--seeds', addressesOf(ring, peerPortOffset)];
+    const bootstrapArgs = ringSize > 1 && index % ringSize === 0 ? ['--bootstrap', 'yes'] : [];
+    const region = count > ringSize && { name: `r${ring + 1}`, port: port + regionPortOffset };
     const portFrom = (first = 0): number => (first === 0 ? 0 : first + index);
     const args = [
       // Before --dir, which would change the meaning of relative paths of value files.
@@ -159,11 +183,23 @@ function buildPlan(
       ...[...firstPorts].flatMap(([flag, first]) => [`--${flag}`, String(portFrom(first))]),
       ...seedArgs,
       ...bootstrapArgs,
+      ...(region ? ['--region', region.name, '--region-port', String(region.port)] : []),
+      ...(ring > 0 ? ['--region-seeds', addressesOf(0, regionPortOffset)] : []),
     ];
     const metricsPort = portFrom(firstPorts.get('metrics-port'));
-    return { name, port, peerPort, metricsPort, dir: nodeDir, args };
+    return { name, port, peerPort, metricsPort, dir: nodeDir, args, ...(region && { region }) };
   });
-  return { dir, nodes, seeds };
+  return { dir, nodes, ringSize, seeds: addressesOf(0, peerPortOffset) };
+}
+
+function parseRegionCount(values: readonly string[] | undefined, ringSize: number): number {
+  const text = values?.join(' ') ?? '1';
+  const regions = /^\d$/.test(text) ? Number(text) : 0;
+  if (regions < 1 || regions > maxRegions)
+    throw new ConfigError(`--regions must be between 1 and ${maxRegions}, got '${text}'`);
+  if (regions * ringSize > maxNodes)
+    throw new ConfigError(`all regions together can have at most ${maxNodes} nodes`);
+  return regions;
 }
 
 function parseNodeCount(text: string | undefined): number {

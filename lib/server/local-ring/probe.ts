@@ -37,13 +37,15 @@ export function seesAllMembersUp(port: number, password: string, count: number):
     socket.setEncoding('latin1');
     socket.on('connect', () => {
       if (password !== '') socket.write(encodeRequest('AUTH', password));
-      socket.write(encodeRequest('INFO', 'dynamo') + encodeRequest('QUIT'));
+      // A region that is still joining answers PING with LOADING.
+      socket.write(encodeRequest('PING') + encodeRequest('INFO', 'dynamo') + encodeRequest('QUIT'));
     });
     socket.on('data', (chunk: string) => {
       reply += chunk;
       // An ACL error also counts as ready, because a node replies only once it has joined its ring.
       const isDenied = /^-NO(?:AUTH|PERM) /m.test(reply);
-      if (isDenied || reply.includes(`\nmembers_up:${count}\r\n`)) settle(true);
+      const isJoining = /^-LOADING /m.test(reply);
+      if (isDenied || (!isJoining && reply.includes(`\nmembers_up:${count}\r\n`))) settle(true);
     });
     socket.on('timeout', () => settle(false));
     socket.on('error', () => settle(false));

@@ -17,6 +17,7 @@ import {
   secondsGauge,
   stateSet,
 } from './metric.ts';
+import { regionMetrics } from './region-metrics.ts';
 import { type NodeSnapshot, phases } from './snapshot.ts';
 
 export interface MetricGroup {
@@ -299,6 +300,7 @@ export const metricGroups: readonly MetricGroup[] = [
       ),
     ],
   },
+  { title: 'Regions', metrics: regionMetrics },
   { title: 'Import', metrics: importMetrics },
   {
     title: 'Replication',

@@ -1,4 +1,5 @@
 /** The data from which one response to `/metrics` is rendered. */
+import type { RegionsReport } from '../../cluster/status/ring-report.ts';
 import type { MemberView } from '../../commands/core/deps.ts';
 import type { CommandMetrics } from '../../commands/server/command-metrics.ts';
 import type { KeyCounts } from '../../commands/server/info.ts';
@@ -11,6 +12,8 @@ export interface NodeSnapshot extends Omit<CommandMetrics, 'countKeys'> {
   readonly members: readonly Pick<MemberView, 'id' | 'name' | 'state'>[];
   /** Non-empty databases, as in INFO keyspace. */
   readonly keyspace: readonly KeyCounts[];
+  /** Undefined unless the node has a `region`. */
+  readonly regions?: RegionsReport | undefined;
   readonly hintQuotaBytes: number;
   readonly cacheLimitBytes: number;
 }

@@ -6,7 +6,6 @@
 
 import { RedisError } from '../../base/errors.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
-import { maxMessageEffectMs } from '../../cluster/transport/limits.ts';
 import type { PeerId } from '../../cluster/transport/transport.ts';
 import type { Layout } from '../../model/ring/layout.ts';
 import { partitionsOwned } from '../../model/ring/preference-list.ts';
@@ -20,7 +19,11 @@ import { LeafReader } from '../../replication/antientropy/leaf-reader.ts';
 import type { MerkleTrees } from '../../replication/antientropy/merkle-trees.ts';
 import { Reaper } from '../../replication/antientropy/reaper.ts';
 import { ReaperClient } from '../../replication/antientropy/reaper-client.ts';
-import type { ReaperDeps, ReaperRing } from '../../replication/antientropy/reaper-deps.ts';
+import type {
+  ReaperDeps,
+  ReaperRing,
+  SharedReaping,
+} from '../../replication/antientropy/reaper-deps.ts';
 import { ReaperService } from '../../replication/antientropy/reaper-service.ts';
 import { AntiEntropyScheduler } from '../../replication/antientropy/scheduler.ts';
 import { Scrubber } from '../../replication/antientropy/scrubber.ts';
@@ -37,7 +40,8 @@ import type { PagedRecord } from '../../storage/replica/record-pages.ts';
 export interface AntiEntropyTasksOptions {
   readonly trees: MerkleTrees;
   readonly dead: DeadElementCleaner;
-  readonly reapGraceMs: number | undefined;
+  readonly graceMs: number;
+  readonly shared: SharedReaping | undefined;
   readonly transactions: TransactionManager;
   /** See `AntiEntropySchedulerOptions`. */
   mayBeOld(): boolean;
@@ -62,7 +66,7 @@ export class AntiEntropyTasks {
     deps: QuorumReadDeps & { readonly damage: DamageTracker; readonly store: Store },
     options: AntiEntropyTasksOptions,
   ) {
-    const { trees, dead, mayBeOld: mayHaveStaleDisk } = options;
+    const { trees, dead, shared, mayBeOld: mayHaveStaleDisk } = options;
     const { system, transport, background, counts, store, replica, hints, ring } = deps;
     this.#trees = trees;
     this.#ring = ring;
@@ -97,14 +101,17 @@ export class AntiEntropyTasks {
           txn.foldCounter(recordKey, fold),
         );
       },
-      graceMs: options.reapGraceMs ?? maxMessageEffectMs,
+      graceMs: options.graceMs,
+      shared,
       recentStraySlots: async (sinceMs) => {
         return options.heldNoUnownedRecordsSince(sinceMs) ? hints.slotsSince(sinceMs) : allSlots;
       },
     };
     this.#reaperService = new ReaperService(reaperDeps);
     this.#owners = new ReaperClient(reaperDeps, this.#reaperService);
-    this.#reaper = new Reaper(reaperDeps, this.#reaperService, this.#owners);
+    const driven = { ...reaperDeps, ring: shared?.extend(reaperDeps.ring) ?? reaperDeps.ring };
+    this.#reaper = new Reaper(driven, this.#reaperService, this.#owners);
+    shared?.serve(reaperDeps.ring, this.#owners);
   }
 
   start(): void {
@@ -157,16 +164,21 @@ export class AntiEntropyTasks {
   }
 }
 
+/** A node that does not know of a region thus refuses the reaper's requests, and is refused by others. */
+const layoutsPerTableVersion = 2 ** 22;
 const allSlots = Buffer.alloc(slotSetBytes, 255);
 
 function createReaperRing(
   ring: RingView,
-  { isLayoutStable, holders }: AntiEntropyTasksOptions,
+  { isLayoutStable, holders, shared }: AntiEntropyTasksOptions,
 ): ReaperRing {
   return {
     self: ring.idOf(ring.self),
     get version() {
-      return ring.version;
+      return ring.version + layoutsPerTableVersion * (shared?.tableVersion ?? 0);
+    },
+    get isAlone() {
+      return shared === undefined && holders().length === 1;
     },
     get holders() {
       return holders();

@@ -39,7 +39,7 @@ import { parseDataKey } from '../../storage/engine/keys.ts';
 import type { Storage } from '../../storage/engine/storage.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
-import { parseRecordKey } from '../../storage/records/record-key.ts';
+import { distinctKeys, parentRecordKey, parseRecordKey } from '../../storage/records/record-key.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { Sweeper } from '../../storage/replica/sweeper.ts';
 import type { BackupSchedule } from '../backup/backup-schedule.ts';
@@ -49,6 +49,7 @@ import type { Coordination } from './coordination.ts';
 import type { DataLossTracker } from './data-loss-tracker.ts';
 import { dynamoInfoFields, persistenceInfoFields } from './dynamo-info.ts';
 import type { Readiness } from './readiness.ts';
+import type { Regions } from './regions.ts';
 import type { RingReporter } from './ring-reporter.ts';
 
 /**
@@ -145,7 +146,21 @@ export function createDispatcher(
   };
   sweeper.fields.removeExpired = fieldRemover(components, dispatch.backgroundContext('expiry'));
   sweeper.compactSnapshot = snapshotCompactor(components, dispatch.backgroundContext('compaction'));
+  if (coordination.regions !== undefined)
+    connectRegions(coordination.regions, components, dispatch);
   return dispatch;
+}
+
+/** The writes of other regions invalidate client-side caches, but publish no keyspace events. */
+function connectRegions(regions: Regions, { imports }: Components, { notifier }: Dispatcher): void {
+  regions.isImporting = () => imports?.isActive === true;
+  regions.onMerged = (records) => {
+    if (!notifier.caches.isActive) return;
+    const keys = records.map(({ recordKey }) =>
+      recordKey.isElement ? parentRecordKey(recordKey) : recordKey,
+    );
+    for (const { db, key } of distinctKeys(keys)) notifier.changed(db, key, [], undefined);
+  };
 }
 
 function snapshotCompactor(
@@ -196,7 +211,7 @@ function createCommandDeps(
 ): CommandDeps {
   const { system, config, longWaits, topology, coordination, readiness, sweeper } = components;
   const { counts, losses, ringClock, founding, imports, memory } = components;
-  const { operations, servingGuard } = coordination;
+  const { operations, regions, servingGuard } = coordination;
   return {
     system,
     settings: config,
@@ -214,6 +229,8 @@ function createCommandDeps(
       prefetch: (keys) => coordination.prefetch(keys),
     },
     cluster: {
+      regions,
+      mayMissOldWrites: () => coordination.mayMissOldWrites,
       scriptExchange: coordination.scripts,
       ringUsers: coordination.users,
       ring: () => coordination.ring(),
@@ -234,7 +251,10 @@ function createCommandDeps(
       announceBusy: (ms) => coordination.announceBusy(ms),
       announceWork: (items, bytes) => coordination.announceWork(items, bytes),
       refusal: () =>
-        founding.refusal ?? servingGuard.current ?? (imports?.isActive ? readOnly : undefined),
+        founding.refusal ??
+        servingGuard.current ??
+        regions?.refusal ??
+        (imports?.isActive ? readOnly : undefined),
       noRoomError: (command, args, db, usesReserve) => {
         const isLimited = memory.isActive && command.addsData && usesReserve !== true;
         if (isLimited && memory.isFull(command.keysOf(args))) return outOfMemoryError;

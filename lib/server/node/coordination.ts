@@ -21,12 +21,14 @@ import type { PubSub } from '../../cluster/pubsub/pubsub.ts';
 import { RingPubSubPeers } from '../../cluster/pubsub/ring-peers.ts';
 import { type KnownScripts, ScriptExchange } from '../../cluster/scripts/script-exchange.ts';
 import { estimateWorkMs } from '../../cluster/transport/busy-periods.ts';
+import { maxMessageEffectMs } from '../../cluster/transport/limits.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
 import type { Ring } from '../../commands/core/deps.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import type { MerkleTrees } from '../../replication/antientropy/merkle-trees.ts';
 import { DataMovement } from '../../replication/handoff/data-movement.ts';
 import type { OperationCounts } from '../../replication/operations/operation-counts.ts';
+import { RegionReplication } from '../../replication/regions/region-replication.ts';
 import { ClusterSlots } from '../../replication/scans/cluster-slots.ts';
 import { MasterSlots } from '../../replication/scans/master-slots.ts';
 import type { Store } from '../../storage/engine/store.ts';
@@ -42,6 +44,8 @@ import { ClientEndpoints } from './client-endpoints.ts';
 import { DatabaseCount } from './database-count.ts';
 import type { PeerCommands } from './operations.ts';
 import { Operations } from './operations.ts';
+import { type RegionSetup, refuseIfLinked } from './region-setup.ts';
+import { Regions } from './regions.ts';
 import { createRingComponents, getPeerSilenceMs, type RingComponents } from './ring-components.ts';
 import { minWriteQuorum } from './ring-settings.ts';
 import { logRingSizeWarnings } from './ring-size-warnings.ts';
@@ -70,6 +74,7 @@ interface CoordinationDeps extends RingUsersDeps {
   readonly connector: MemberConnector;
   readonly pubsub: PubSub;
   readonly reapGraceMs?: number | undefined;
+  readonly region: RegionSetup | undefined;
 }
 
 /**
@@ -91,6 +96,8 @@ export class Coordination {
   readonly antiEntropy: AntiEntropyTasks;
   readonly scripts: ScriptExchange;
   readonly users: RingUsers | undefined;
+  /** Undefined unless the node has a `region`. */
+  readonly regions: Regions | undefined;
   readonly #deps: CoordinationDeps;
   readonly #components: RingComponents;
   readonly #databases: DatabaseCount;
@@ -103,16 +110,20 @@ export class Coordination {
     let coordination: Coordination | undefined;
     const databases = new DatabaseCount(deps);
     const endpoints = new ClientEndpoints(deps.config, deps.topology.selfId);
-    const components = await createRingComponents(deps, {
-      databases,
-      endpoints,
-      onDiskRollback: () => {
-        if (coordination !== undefined) coordination.#movement.startRebuild();
+    const regions = deps.region && new RegionReplication(deps.region.state);
+    const components = await createRingComponents(
+      { ...deps, regions },
+      {
+        databases,
+        endpoints,
+        onDiskRollback: () => {
+          if (coordination !== undefined) coordination.#movement.startRebuild();
+        },
+        hasCaughtUp: () => coordination === undefined || coordination.operations.catchUp.isDone,
+        isClockSkewed: () => coordination !== undefined && coordination.#time.refusal !== undefined,
       },
-      hasCaughtUp: () => coordination === undefined || coordination.operations.catchUp.isDone,
-      isClockSkewed: () => coordination !== undefined && coordination.#time.refusal !== undefined,
-    });
-    coordination = new Coordination(deps, components, databases, endpoints);
+    );
+    coordination = new Coordination(deps, components, databases, endpoints, regions);
     await coordination.operations.unackedPops.restore();
     return coordination;
   }
@@ -122,6 +133,7 @@ export class Coordination {
     components: RingComponents,
     databases: DatabaseCount,
     endpoints: ClientEndpoints,
+    replication: RegionReplication | undefined,
   ) {
     const { topology, transport, system, slotCounts } = deps;
     const { membership, ring } = components;
@@ -145,14 +157,29 @@ export class Coordination {
       requireService: (service) => this.servingGuard.requireService(service),
       fetchSlot: (slot, members) => this.antiEntropy.fetchSlot(slot, members),
     });
-    this.antiEntropy = new AntiEntropyTasks(components, {
+    const reaping = {
       trees: deps.trees,
-      dead: deps.sweeper.deadElements,
-      reapGraceMs: deps.reapGraceMs,
-      transactions: this.operations.transactions,
-      mayBeOld: () => this.#movement.mayHaveStaleDisk,
+      graceMs: deps.reapGraceMs ?? maxMessageEffectMs,
       isLayoutStable: () => !topology.isChanging && !ring.isDisputed,
       holders: () => [topology.selfId, ...membership.others().values()],
+    };
+    this.regions =
+      deps.region &&
+      replication &&
+      new Regions({
+        ...{ ...components, ...deps.region, ...reaping, replication, topology },
+        config: deps.config,
+        pubsub: deps.pubsub,
+        commits: this.operations.commits,
+        mayHaveStaleDisk: () => this.#movement.mayHaveStaleDisk,
+        requireService: () => this.servingGuard.requireService('keep'),
+      });
+    this.antiEntropy = new AntiEntropyTasks(components, {
+      ...reaping,
+      dead: deps.sweeper.deadElements,
+      shared: this.regions?.reaping,
+      transactions: this.operations.transactions,
+      mayBeOld: () => this.#movement.mayHaveStaleDisk,
       heldNoUnownedRecordsSince: (atMs) => this.#movement.hasNoStraysSince(atMs),
     });
     this.#movement = new DataMovement(components, topology, {
@@ -219,6 +246,13 @@ export class Coordination {
   /** The offset of this node's clock from those of its peers. */
   get clockOffsetMs(): number {
     return this.#deps.ringClock.offsetMs;
+  }
+
+  /** See `ClusterDeps.mayMissOldWrites`. */
+  get mayMissOldWrites(): boolean {
+    const { ring, sloppyWrites } = this.#components;
+    const isMemberDown = ring.countUp(ring.active) < ring.active.length;
+    return isMemberDown || sloppyWrites.areUndelivered || this.regions?.isBehind === true;
   }
 
   get mayHoldUnownedRecords(): boolean {
@@ -301,6 +335,9 @@ export class Coordination {
     const { lastMessages, leadership } = this.#components;
     if (this.#deps.topology.isRebuilding) await this.#movement.resumeWipe();
     if (this.users !== undefined) await this.users.open();
+    if (this.regions === undefined)
+      refuseIfLinked(this.#deps.transport, this.membership.servingState);
+    else this.regions.start();
     this.operations.start(serve);
     leadership.registerHandlers();
     lastMessages.start();
@@ -322,6 +359,7 @@ export class Coordination {
     this.#time.initialize();
     this.#time.synchronize();
     await this.#reconcileDatabases();
+    if (this.regions !== undefined) await this.regions.connect();
     await leadership.start();
     if (this.users !== undefined) await this.users.start();
   }
@@ -345,6 +383,7 @@ export class Coordination {
     this.users?.stop();
     await this.#drainDeliveries();
     await leadership.stop();
+    if (this.regions !== undefined) await this.regions.stop();
     this.operations.stop();
     for (const worker of this.#workers) void worker.stop();
     if (this.#canLeave()) await this.membership.announceLeft();

@@ -26,6 +26,7 @@ export function createMetricsCollector(
       ...measures,
       members: coordination.ring().members,
       keyspace,
+      regions: coordination.regions?.report(),
       hintQuotaBytes: config.number('hint-quota-bytes'),
       cacheLimitBytes: config.number('cache-bytes'),
     };

@@ -24,6 +24,7 @@ import { type JoinedRing, RingBootstrap } from '../../cluster/membership/ring-bo
 import { RingClock } from '../../cluster/membership/ring-clock.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import type { PubSub } from '../../cluster/pubsub/pubsub.ts';
+import { LinkNetwork } from '../../cluster/regions/link-network.ts';
 import type { MasterElection } from '../../cluster/sentinel/master-election.ts';
 import type { RingReport } from '../../cluster/status/ring-report.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
@@ -84,8 +85,9 @@ import { openDatabases, warnOfHiddenKeys } from './database-count.ts';
 import { startMemoryLimit } from './eviction-wiring.ts';
 import { loadLibraryNames } from './library-names.ts';
 import { createMetricsCollector } from './metrics-collector.ts';
-import { ringBootstrapOptions } from './peer-options.ts';
+import { regionSeedsOf, ringBootstrapOptions } from './peer-options.ts';
 import { Readiness } from './readiness.ts';
+import { loadRegion, type RegionSetup } from './region-setup.ts';
 import { RingReporter } from './ring-reporter.ts';
 import { RowConverter } from './row-converter.ts';
 import { createMasterElection } from './sentinel-wiring.ts';
@@ -132,6 +134,8 @@ export interface NodeDeps {
   /** Without it, the node writes no scheduled backups. */
   readonly backupTarget?: BackupTarget;
   readonly transport: Transport;
+  /** Connects to other regions. Required if, and only if, the node has a `region`. */
+  readonly regionTransport?: Transport | undefined;
   readonly clients: Clients;
   readonly traffic: TrafficCounters;
   readonly pubsub: PubSub;
@@ -224,8 +228,12 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
   const report = await store.open();
   clock.advanceTo(report.ceiling);
   const bootstrapDeps = { system, transport, files: storage.files };
-  const founding = new RingBootstrap(store, bootstrapDeps, ringBootstrapOptions(config, deps));
-  const joinedRing = await establishRing({ founding, store, transport }, isReady, report, config);
+  const network =
+    deps.regionTransport && new LinkNetwork(deps.regionTransport, system, regionSeedsOf(config));
+  const bootstrapOptions = ringBootstrapOptions(config, deps, network);
+  const founding = new RingBootstrap(store, bootstrapDeps, bootstrapOptions);
+  const founders = { config, founding, store, system, transport };
+  const joinedRing = await establishRing(founders, network, isReady, report);
   const { topology } = joinedRing;
   const { databases, ringKey } = topology.identity;
   const createImports = await prepareImports(deps, ringKey);
@@ -441,18 +449,21 @@ function resumeEpochIfClean(
 
 /** Restores the node's ring membership, or joins or creates a ring. May wait for other nodes. */
 async function establishRing(
-  { founding, store, transport }: Pick<NodeComponents, 'founding' | 'store' | 'transport'>,
+  deps: Pick<NodeComponents, 'config' | 'founding' | 'store' | 'system' | 'transport'>,
+  network: LinkNetwork | undefined,
   isReady: Deferred<void>,
   report: OpenReport,
-  config: Config,
-): Promise<JoinedRing> {
+): Promise<JoinedRing & { readonly region: RegionSetup | undefined }> {
+  const { config, founding, store, transport } = deps;
   try {
+    if (network !== undefined) await network.start();
     const joinedRing = await founding.establish(report);
     openDatabases(config, joinedRing.topology, store);
     config.override('colocated-prefixes', joinedRing.topology.identity.colocatedPrefixes);
-    return joinedRing;
+    return { ...joinedRing, region: await loadRegion(deps, joinedRing.topology, network) };
   } catch (error) {
     founding.stop();
+    await network?.stop();
     await transport.stop();
     isReady.reject(new StoreError('closed'));
     await store.close();

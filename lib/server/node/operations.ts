@@ -81,10 +81,11 @@ export class Operations {
   readonly catchUp: CollectionCatchUp;
   /** This node's part in snapshots of the ring. */
   readonly snapshots: SnapshotService;
+  /** What it takes to store the transactions of other nodes. */
+  readonly commits: CommitServiceDeps;
   readonly #deps: ReplicationComponents;
   readonly #options: OperationsDeps;
   readonly #locks = new LockTable();
-  readonly #commits: CommitServiceDeps;
   readonly #consensus: Consensus;
   readonly #forwarder: Forwarder;
   readonly #grantor: LeaseGrantor;
@@ -112,7 +113,7 @@ export class Operations {
     const isSingleNode = (): boolean => this.#isSingleNode;
     const { unackedPops } = this;
     const { locator, replica, ring, settings, store, transport } = deps;
-    this.#commits = {
+    this.commits = {
       counts: deps.counts,
       grantor,
       records: replica.staging,
@@ -125,7 +126,7 @@ export class Operations {
     };
     this.#consensus = new Consensus(
       deps,
-      (section, executor) => applySection(this.#commits, section, executor),
+      (section, executor) => applySection(this.commits, section, executor),
       options.fetchSlot,
     );
     this.#pipeline = createPipeline(deps, {
@@ -164,7 +165,7 @@ export class Operations {
     const participants = new ParticipantService(deps, this.#grantor, this.#pipeline, runOperation);
     transport.handle(peerKinds.executeLogs, (request) => participants.handle(request));
     transport.handle(peerKinds.checkLeaves, ({ body }) => answerLeafChecks(deps, body));
-    transport.handle(peerKinds.commit, (request) => storeCommits(this.#commits, request));
+    transport.handle(peerKinds.commit, (request) => storeCommits(this.commits, request));
     transport.handle(peerKinds.snapshot, ({ body }) => this.snapshots.handle(body));
     serveReplicaRequests(deps);
     this.#transactionService.start();

@@ -5,6 +5,8 @@
 
 import type { RingBootstrapOptions } from '../../cluster/membership/ring-bootstrap.ts';
 import { parseAddresses } from '../../cluster/membership/seeds.ts';
+import { linkProtocol } from '../../cluster/regions/link-messages.ts';
+import type { LinkNetwork } from '../../cluster/regions/link-network.ts';
 import { maxClusterNameBytes } from '../../cluster/transport/handshake.ts';
 import { maxDialDelayMs } from '../../cluster/transport/limits.ts';
 import type { PeerSecurity } from '../../cluster/transport/peer-security.ts';
@@ -14,6 +16,7 @@ import { type Config, ConfigError } from '../config/config.ts';
 
 /** The default peer port is the client port plus this offset. */
 const peerPortOffset = 10_000;
+const regionPortOffset = 20_000;
 const maxPort = 65_535;
 /** Maximum length of a zone name in a layout. */
 const maxZoneBytes = 255;
@@ -47,9 +50,36 @@ export function peerSecurityOf(config: Pick<Config, 'text'>): PeerSecurity {
   };
 }
 
+/** Returns undefined for a node without a `region`. */
+export function regionTransportOptions(config: Config): PeerTransportOptions | undefined {
+  if (config.text('region') === '') {
+    if (config.text('region-seeds') === '') return undefined;
+    throw new ConfigError("'region-seeds' needs 'region', the name of this ring's region");
+  }
+  return {
+    ...peerTransportOptions(config),
+    ...regionSecurityOf(config),
+    clusterName: linkProtocol,
+    port: config.number('region-port') || portAbove(config, regionPortOffset),
+  };
+}
+
+export function regionSecurityOf(config: Pick<Config, 'text'>): PeerSecurity {
+  return {
+    ...peerSecurityOf(config),
+    secret: config.text('region-secret'),
+    alternateSecret: config.text('region-alternate-secret'),
+  };
+}
+
+export function regionSeedsOf(config: Config): readonly PeerAddress[] {
+  return parseSeeds(config, 'region-seeds');
+}
+
 export function ringBootstrapOptions(
   config: Config,
   { clientPort, replaces }: { readonly clientPort: number; readonly replaces?: string | undefined },
+  network?: LinkNetwork,
 ): RingBootstrapOptions {
   if (Buffer.byteLength(config.text('zone')) > maxZoneBytes) {
     throw new ConfigError(`bad value for 'zone': at most ${maxZoneBytes} bytes`);
@@ -63,7 +93,10 @@ export function ringBootstrapOptions(
       colocatedPrefixes: colocatedPrefixesOf(config),
     },
     isGiven: (name) => config.isExplicitlySet(name),
-    seeds: parseSeeds(config.text('seeds')),
+    seeds: parseSeeds(config, 'seeds'),
+    region: network && {
+      fetchOrigin: network.seeds.length === 0 ? undefined : () => network.fetchOrigin(),
+    },
     bootstrap: config.flag('bootstrap'),
     expectedNodes: config.number('bootstrap-expect'),
     replace: replaces ?? config.text('replace-node'),
@@ -89,14 +122,14 @@ function colocatedPrefixesOf(config: Config): string {
   return hasNone ? '' : config.configured('colocated-prefixes');
 }
 
-/**
- * Returns the peer port. Falls back to 0, meaning any free port, if the client port is 0 or adding
- * 10000 would exceed the port range.
- */
 function peerPortOf(config: Config): number {
+  return config.number('peer-port') || portAbove(config, peerPortOffset);
+}
+
+/** Returns 0, meaning any free port, if the client port is 0 or the sum would exceed the port range. */
+function portAbove(config: Config, offset: number): number {
   const port = config.number('port') || config.number('tls-port');
-  const defaultPort = port === 0 || port + peerPortOffset > maxPort ? 0 : port + peerPortOffset;
-  return config.number('peer-port') || defaultPort;
+  return port === 0 || port + offset > maxPort ? 0 : port + offset;
 }
 
 function hostOf(config: Config): string {
@@ -124,11 +157,11 @@ const wildcardAddress = /^(\*|::\*|[0.:]*)$/;
  */
 const localOnlyAddress = /^(127\.|::1$|localhost$|fe80:)/i;
 
-function parseSeeds(text: string): readonly PeerAddress[] {
+function parseSeeds(config: Config, directive: string): readonly PeerAddress[] {
   try {
-    return parseAddresses(text);
+    return parseAddresses(config.text(directive));
   } catch (error) {
     if (!(error instanceof RangeError)) throw error;
-    throw new ConfigError(`bad value for 'seeds': ${error.message}`);
+    throw new ConfigError(`bad value for '${directive}': ${error.message}`);
   }
 }

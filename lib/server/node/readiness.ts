@@ -36,7 +36,7 @@ export class Readiness {
    */
   get outage(): string | undefined {
     const { servingGuard, isMultiNode, members, operations } = this.#coordination;
-    const refusal = servingGuard.current;
+    const refusal = servingGuard.current ?? this.#coordination.regions?.refusal;
     if (refusal !== undefined) return refusal.text;
     if (!isMultiNode) {
       return this.#store.state === 'fenced'

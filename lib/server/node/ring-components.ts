@@ -42,6 +42,7 @@ import { Throttle } from '../../replication/pipeline/admit/throttle.ts';
 import { DamageTracker } from '../../replication/quorum/damage-tracker.ts';
 import { ExpiryBarrier } from '../../replication/quorum/expiry-barrier.ts';
 import { PendingCommits } from '../../replication/quorum/pending-commits.ts';
+import type { RegionHooks } from '../../replication/quorum/region-hooks.ts';
 import { SloppyWriteTracker } from '../../replication/quorum/sloppy-write-tracker.ts';
 import { SpareCopies } from '../../replication/quorum/spare-copies.ts';
 import { UnfencedWrites } from '../../replication/quorum/unfenced-writes.ts';
@@ -83,6 +84,7 @@ interface RingComponentsDeps {
   readonly topology: Topology;
   readonly addresses: MemberAddresses;
   readonly connector: MemberConnector;
+  readonly regions: RegionHooks | undefined;
 }
 
 /** Late-bound references that break the dependency cycles between components. */

@@ -77,6 +77,7 @@ export class RingReporter {
       quorum: { n, r, w },
       partitions: assessPartitions(topology.reading, nodes, { n, r, w }),
       liveImport: this.#deps.imports?.report() ?? null,
+      ...(coordination.regions && { regions: coordination.regions.report() }),
       nodes,
     };
   }

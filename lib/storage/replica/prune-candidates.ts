@@ -33,6 +33,8 @@ export interface VectorPruneCandidate {
 }
 
 export class VectorPruneCandidates {
+  /** The number of linked regions, each of which has its own writers. */
+  regions = 1;
   readonly #clock: Clock;
   /** Queued records by ID, oldest first. */
   readonly #queued = new Map<string, VectorPruneCandidate>();
@@ -47,7 +49,7 @@ export class VectorPruneCandidates {
   }
 
   consider(recordKey: RecordKey, row: Buffer): void {
-    if (row.length < minCandidateBytes || !isOversized(row)) return;
+    if (row.length < minCandidateBytes || !isOversized(row, this.regions)) return;
     const vv = versionVectorIn(row);
     const known = this.#queued.get(recordKey.id) ?? this.#taken.get(recordKey.id)?.record;
     if (known === undefined) this.#enqueue(copyRecordKey(recordKey), vv, isCounterRow(row));
@@ -95,11 +97,11 @@ export class VectorPruneCandidates {
 
 const winnerView = newWinnerView();
 
-function isOversized(row: Buffer): boolean {
+function isOversized(row: Buffer, regions: number): boolean {
   const start = recordStart(row);
   // The vector of a collection's key is never pruned, because it marks the deleted elements.
-  if ((row[start + 1] ?? 0) > maxNormalActors) return storedCollectionKind(row) === 0;
+  if ((row[start + 1] ?? 0) > regions * maxNormalActors) return storedCollectionKind(row) === 0;
   if (row.length <= maxNormalCounterBytes || !isCounterRow(row)) return false;
   const { valueStart, valueEnd } = peekWinner(row, start, winnerView);
-  return row.length - (valueEnd - valueStart) > maxNormalCounterBytes;
+  return row.length - (valueEnd - valueStart) > regions * maxNormalCounterBytes;
 }

@@ -53,6 +53,14 @@ describe('node identity', () => {
     expect(encodeIdentity(identity)[0]).to.equal(1);
   });
 
+  it('uses version 3 for a ring that has joined another region', () => {
+    const stored = readFileSync(join(root, 'spec/fixtures/identity-v3'), 'utf8').trim();
+    const keys = { nodeId: Buffer.alloc(20, 1), ringKey: Buffer.alloc(32, 2) };
+    const identity = { ...settings, ...keys, regionId: 0x0a0b0c0d0e0f };
+    expect(decodeIdentity(Buffer.from(stored, 'hex'))).to.deep.equal(identity);
+    expect(encodeIdentity(identity).toString('hex')).to.equal(stored);
+  });
+
   it('rejects a truncated identity', () => {
     expect(() => decodeIdentity(Buffer.alloc(0))).to.throw(IdentityError, 'format none');
     expect(() => decodeIdentity(Buffer.alloc(20, 1))).to.throw(IdentityError);

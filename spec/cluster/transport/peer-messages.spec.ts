@@ -14,7 +14,7 @@ describe('the table of peer messages', () => {
   it('keeps every request that is not open from a node outside the ring', async () => {
     const ring = await new SimRing(1, {
       nodes: 2,
-      directives: { 'cluster-enabled': 'yes' },
+      directives: { 'cluster-enabled': 'yes', region: 'east' },
     }).bootstrap();
     const memberId = (await ring.info(0)).get('node_id') ?? '';
     const stranger = new PeerTransport(ring.network.sockets('stranger'), ring.time.system(), {

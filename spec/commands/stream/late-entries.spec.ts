@@ -27,7 +27,7 @@ class MemoryElements extends Elements {
 const idOf = (ms: number): string => createStreamId(BigInt(ms), 0n);
 
 /** Creates a group that is read on writer 0. */
-function createGroup() {
+function createGroup({ nowMs = 0, mayMissOldWrites = false } = {}) {
   const elements = new MemoryElements(layoutOf(elementKinds.stream));
   const stream = new Stream(elements as unknown as KeyElements);
   const group = new ConsumerGroup(stream, 'g');
@@ -37,7 +37,8 @@ function createGroup() {
     group,
     consumer: 'c',
     countsAttempts: false,
-    nowMs: 0,
+    nowMs,
+    mayMissOldWrites: () => mayMissOldWrites,
     notify: () => {},
   };
   return {
@@ -85,8 +86,23 @@ describe('delivery to a consumer group', () => {
     fc.assert(property, { numRuns: 500 });
   });
 
-  it("bounds one writer's gaps without closing those of another", () => {
-    const { group, add, read } = createGroup();
+  for (const [when, options] of [
+    ['while old writes may be missing', { nowMs: 1_000_000, mayMissOldWrites: true }],
+    ['while the gaps are recent', { nowMs: 60_000 }],
+  ] as const) {
+    it(`delivers the entries of any number of gaps ${when}`, () => {
+      const { group, add, read } = createGroup(options);
+      const late = Array.from({ length: 4 * maxRangesPerWriter }, (_, at) => 2 * at + 1);
+      for (const ms of late) add(ms + 1, 1, ms);
+      read();
+      for (const ms of late) add(ms, 1, ms - 1);
+      expect(read()).to.deep.equal(late.map(idOf));
+      expect(group.state.history?.ranges).to.have.length(1);
+    });
+  }
+
+  it("bounds one writer's settled gaps without closing those of another", () => {
+    const { group, add, read } = createGroup({ nowMs: 1_000_000 });
     add(2, 1, 1);
     for (let ms = 10; ms < 1000; ms += 2) add(ms, 2, ms - 1);
     read();

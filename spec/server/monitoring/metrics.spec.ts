@@ -6,6 +6,7 @@ import { expect } from 'chai';
 import { legacyMetrics, metricGroups } from '../../../lib/server/monitoring/metric-table.ts';
 import { reservePorts } from '../../support/ports.ts';
 import { RawClient } from '../../support/raw-client.ts';
+import { RegionProcesses } from '../../support/region-processes.ts';
 import { until } from '../../support/ring-process.ts';
 import { root } from '../../support/root.ts';
 import {
@@ -86,7 +87,19 @@ describe('Prometheus metrics', () => {
   let child: Child;
   let client: RawClient;
   let http = 0;
+  const regions = new RegionProcesses();
+  let linkedHttp = 0;
+  /** Only a linked node has the metrics of regions. */
+  const withRegionMetrics = async (text: string): Promise<string> => {
+    const linked = (await httpGet(linkedHttp, '/metrics')).text;
+    return [text, ...linked.split('\n').filter((line) => line.includes('redynamo_region_'))].join(
+      '\n',
+    );
+  };
   before(async () => {
+    linkedHttp = await reservePorts(1);
+    await regions.add({ nodes: 1, directives: ['--metrics-port', `${linkedHttp}`] });
+    await regions.add({ nodes: 1 });
     const port = await reservePorts(3);
     http = port + 1;
     child = spawnRedynamo([
@@ -111,6 +124,7 @@ describe('Prometheus metrics', () => {
   after(async () => {
     await client?.close();
     await child?.kill('SIGKILL');
+    await regions.remove();
   });
 
   it('exports the same histogram buckets for every command', async () => {
@@ -141,7 +155,7 @@ describe('Prometheus metrics', () => {
   });
 
   it('exports a value for every row of the metric table', async () => {
-    const { text } = await httpGet(http, '/metrics');
+    const text = await withRegionMetrics((await httpGet(http, '/metrics')).text);
     const names = [...metricGroups.flatMap(({ metrics }) => metrics), ...legacyMetrics].map(
       ({ name }) => name,
     );
@@ -172,7 +186,7 @@ describe('Prometheus metrics', () => {
   });
 
   it('exports every metric that the example alerts and the dashboard use', async () => {
-    const { text } = await httpGet(http, '/metrics');
+    const text = await withRegionMetrics((await httpGet(http, '/metrics')).text);
     const used = (readFileSync(rulesFile, 'utf8') + dashboard).match(/redynamo_\w+/g);
     expect(used?.filter((name) => !new RegExp(`^${name}[ {]`, 'm').test(text))).to.deep.equal([]);
   });

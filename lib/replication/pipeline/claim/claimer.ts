@@ -24,6 +24,7 @@ import { decodeReceipts } from '../../ordered/receipt-log.ts';
 import { RoundFailure } from '../../ordered/round.ts';
 import type { OperationSettings } from '../../quorum/deps.ts';
 import { tooFewReplicasError, uncertainWriteError } from '../../quorum/quorum-errors.ts';
+import type { RegionHooks } from '../../quorum/region-hooks.ts';
 import { hasRemoteKeys } from '../../quorum/routes.ts';
 import type { Batch } from '../requests/batch.ts';
 import { mayGoUnfenced, needsDirectCommit, needsNoFence } from '../requests/ordering.ts';
@@ -36,6 +37,7 @@ import type { ClaimLocks, OrderedState } from './ordered-state.ts';
 export interface ClaimerDeps extends IdleSlotsDeps {
   readonly consensus: Consensus;
   readonly counts: OperationCounts;
+  readonly regions: RegionHooks | undefined;
   readonly settings: () => OperationSettings;
   readonly store: Pick<Store, 'rejection'>;
   readonly system: System;
@@ -355,6 +357,8 @@ export class Claimer implements ClaimLocks {
     const { n, w } = settings().quorum(request.recordKeys[0]?.db ?? 0);
     const needed = Math.min(request.w ?? w, n);
     counts.receiptsReplayed += 1;
+    // The node that executed the request may never have learned that it was committed.
+    if (own === undefined) this.#deps.regions?.reportGap();
     request.retryState().isFinal = true;
     if (own !== undefined) own.complete();
     else if (needed > majorityOf(n)) request.abandon(uncertainWriteError(majorityOf(n), needed));

@@ -54,6 +54,9 @@ export class DirectCommit {
     const pop = this.#trackPop(executed);
     // A write that ends as uncertain affects its keys too.
     if (request.isSloppy && !request.isReadOnly) this.#deps.counts.countSloppy(isFallback);
+    // A fallback's working copy may lack most of the key, so its owners send the write instead.
+    if (isFallback) this.#deps.regions?.reportGap();
+    else this.#deps.regions?.ship(rows);
     const reads = this.awaitReads(executed);
     const groups = splitByGroup(this.#deps, executed);
     if (rows.length > 0 && flushes.size === 0 && reads === undefined && groups === undefined) {

@@ -224,6 +224,7 @@ export class OrderedCommit implements RequestWait {
           this.#onDecided(draft);
           // The proposal may yet be chosen, and this node does not remember its dots (rule: actor lifetime).
           if (written === undefined) replica.actors.renew();
+          this.#deps.regions?.reportGap();
           for (const ordered of draft.batches) this.#rerun(ordered, doubt);
         },
       );
@@ -263,6 +264,7 @@ export class OrderedCommit implements RequestWait {
   #complete(executed: Execution, hasAllCopies: boolean): void {
     const { request, rows, usesRemoteKeys } = executed;
     const { n } = this.#deps.ring;
+    this.#deps.regions?.ship(rows);
     const w = hasAllCopies || rows.length === 0 ? 0 : this.#writeQuorum(request);
     if (w <= majorityOf(n)) executed.resolve();
     else if (usesRemoteKeys) executed.reject(uncertainWriteError(majorityOf(n), w));

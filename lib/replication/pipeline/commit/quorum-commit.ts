@@ -18,6 +18,7 @@ import type { UpdateResult } from '../../operations/coordinator.ts';
 import { isStrict } from '../../operations/quorum-policy.ts';
 import type { PopEntry } from '../../pops/pop-messages.ts';
 import type { PendingCommits } from '../../quorum/pending-commits.ts';
+import type { RegionHooks } from '../../quorum/region-hooks.ts';
 import type { UnfencedWrites } from '../../quorum/unfenced-writes.ts';
 import type { UnreplicatedTransactions } from '../../quorum/unreplicated-transactions.ts';
 import type { OutgoingRecord } from '../../replicator/commit-messages.ts';
@@ -38,6 +39,7 @@ export interface QuorumCommitDeps extends ReplicationDeps {
   readonly decisions: InFlight;
   readonly inFlight: InFlight;
   readonly pendingCommits: PendingCommits;
+  readonly regions: RegionHooks | undefined;
   readonly unfenced: UnfencedWrites;
   readonly unreplicated: UnreplicatedTransactions;
   /** Writes `first` again so that it supersedes the winning siblings in `unseen`. */

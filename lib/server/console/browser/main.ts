@@ -3,7 +3,7 @@ import { type ConsoleState, historyMs, type TrafficPoint } from '../api.ts';
 import { createCharts } from './charts.ts';
 import { byId, html, show, type Tone } from './dom.ts';
 import { formatDateTime } from './format.ts';
-import { nodeTable, slowLogTable, totals, trafficNote } from './panels.ts';
+import { nodeTable, regionPanel, slowLogTable, totals, trafficNote } from './panels.ts';
 import { ringPicture } from './ring-picture.ts';
 
 const pollIntervalMs = 2000;
@@ -94,6 +94,8 @@ function showState(state: ConsoleState): void {
   show('totals', ...totals(state, points.at(-1)));
   show('ring', ...ringPicture(report));
   show('nodes', nodeTable(state));
+  byId('regions-panel').hidden = report.regions === undefined;
+  show('regions', ...(report.regions === undefined ? [] : regionPanel(report.regions)));
   show('traffic-note', trafficNote(state));
   show('slow-log', slowLogTable(state));
   showCharts();

@@ -1,7 +1,11 @@
 /** The totals, the node table and the slow log. */
 
 import { isResponding, totalTransfer } from '../../../cluster/status/health-core.ts';
-import type { NodeReport } from '../../../cluster/status/ring-report.ts';
+import type {
+  NodeReport,
+  RegionReport,
+  RegionsReport,
+} from '../../../cluster/status/ring-report.ts';
 import type { ConsoleState, SlowLogRow, TrafficPoint } from '../api.ts';
 import { type Column, type Content, html, type Tone, table } from './dom.ts';
 import {
@@ -77,6 +81,36 @@ function nameAndAddress({ name, host, port }: NodeReport): Content {
 function stateBadge(node: NodeReport): Content {
   const { label, tone } = nodeState(node);
   return html('span', `badge ${tone}`, label);
+}
+
+const regionTones: { readonly [State in RegionReport['state']]: Tone } = {
+  streaming: 'good',
+  joining: 'accent',
+  repairing: 'warning',
+  unreachable: 'bad',
+  refused: 'bad',
+};
+
+export function regionPanel(regions: RegionsReport): Content[] {
+  const { detail, name, others, reapingBlocker, state } = regions;
+  const formatMs = (ms: number): string =>
+    (ms < 0 ? '−' : '') + formatMicroseconds(Math.abs(ms) * 1000);
+  const columns: Column<RegionReport>[] = [
+    [
+      'Region',
+      'wide node',
+      (one) => html('div', '', html('strong', '', one.name), html('small', 'muted', one.detail)),
+    ],
+    ['State', 'state', (one) => html('span', `badge ${regionTones[one.state]}`, one.state)],
+    ['Lag', 'number', ({ lagMs }) => formatMs(lagMs)],
+    ['Delivery lag', 'number', ({ deliveryLagMs }) => formatMs(deliveryLagMs)],
+    ['Backlog', 'number', ({ backlogBytes }) => formatBytes(backlogBytes)],
+    ['Round trip', 'number', ({ roundTripMs }) => formatMs(roundTripMs)],
+    ['Clock offset', 'number', ({ clockOffsetMs }) => formatMs(clockOffsetMs)],
+  ];
+  const own = `This is region ${name} (${state})${detail && `: ${detail}`}.`;
+  const note = reapingBlocker === '' ? own : `${own} Reaping is blocked: ${reapingBlocker}.`;
+  return [html('p', 'muted', note), others.length === 0 ? '' : table(columns, others)];
 }
 
 export function trafficNote({ report: { nodes }, traffic }: ConsoleState): string {

@@ -1,0 +1,170 @@
+/** This node's copy of its region's ledger: the other regions, and how far the links have come. */
+
+import { type Deferred, noop } from '../../base/maybe-promise.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
+import type { Store } from '../../storage/engine/store.ts';
+import { readMirrored, sealMirrored, writeSynced } from '../membership/mirrored-rows.ts';
+import { decodeStoredLedger, encodeLedger, type Ledger, type RegionMarks } from './region-codec.ts';
+import {
+  currentRegions,
+  firstRegionId,
+  mergeTables,
+  type Region,
+  type RegionTable,
+  tableVersion,
+} from './table-core.ts';
+
+const rowName = 'regions';
+const emptyLedger: Ledger = { table: [], isFilled: false, purgedUpToMs: 0, marks: [] };
+/** By then, the other regions have learned of a change to the table, or their progress has stopped. */
+const tableSpreadMs = 2000;
+
+export class RegionState {
+  readonly selfId: number;
+  readonly #store: Store;
+  readonly #system: System;
+  readonly #listeners: (() => void)[] = [];
+  #ledger: Ledger;
+  #saved: Ledger;
+  #others: readonly Region[];
+  #changedAtMs = 0;
+
+  static async load(store: Store, system: System, selfId: number): Promise<RegionState> {
+    const stored = await readMirrored(store, rowName, decodeStoredLedger, system);
+    return new RegionState(store, system, selfId, stored ?? emptyLedger);
+  }
+
+  private constructor(store: Store, system: System, selfId: number, ledger: Ledger) {
+    this.selfId = selfId;
+    this.#store = store;
+    this.#system = system;
+    this.#ledger = ledger;
+    this.#saved = ledger;
+    this.#others = this.#findOthers();
+    this.#changedAtMs = system.clock.wallMs();
+  }
+
+  get ledger(): Ledger {
+    return this.#ledger;
+  }
+
+  get table(): RegionTable {
+    return this.#ledger.table;
+  }
+
+  get version(): number {
+    return tableVersion(this.table);
+  }
+
+  /** Undefined until this region has been admitted, or has admitted another. */
+  get own(): Region | undefined {
+    return this.table.find(({ id }) => id === this.selfId);
+  }
+
+  /** The other regions that have not been removed, oldest first. */
+  get others(): readonly Region[] {
+    return this.#others;
+  }
+
+  /** True if another region may write this ring's keys. */
+  get isLinked(): boolean {
+    return this.#others.length > 0 || !this.isFilled;
+  }
+
+  get isFilled(): boolean {
+    return this.selfId === firstRegionId || this.#ledger.isFilled;
+  }
+
+  /** The oldest region admits newcomers and drives the reaper. */
+  get isOldest(): boolean {
+    return (currentRegions(this.table)[0]?.id ?? firstRegionId) === this.selfId;
+  }
+
+  /** This region holds the writes that all others acknowledged before this time. */
+  get completeUpToMs(): number {
+    if (!this.isFilled) return 0;
+    return Math.min(...this.#others.map(({ id }) => this.marksOf(id).receivedUpToMs));
+  }
+
+  /**
+   * Like `completeUpToMs`, but 0 until the survivors have exchanged what each has received from a
+   * removed region. A process cannot tell whether that had happened before it started.
+   */
+  get gaplessUpToMs(): number {
+    const { completeUpToMs } = this;
+    return completeUpToMs >= this.#changedAtMs + tableSpreadMs ? completeUpToMs : 0;
+  }
+
+  marksOf(id: number): RegionMarks {
+    return marksIn(this.#ledger, id);
+  }
+
+  /** The last contact that this node would still know of after a power failure. */
+  savedContactAtMs(id: number): number {
+    return marksIn(this.#saved, id).contactAtMs;
+  }
+
+  /** Calls the listener when a region has been admitted or removed. */
+  onChange(listener: () => void): void {
+    this.#listeners.push(listener);
+  }
+
+  raise(id: number, marks: Partial<RegionMarks>): void {
+    this.merge({ marks: [{ ...marksIn(emptyLedger, id), ...marks }] });
+  }
+
+  /** Adds what another node knows. A change to the list of regions is stored at once. */
+  merge(theirs: Partial<Ledger>): void {
+    const { version } = this;
+    const before = this.#ledger;
+    const other = { ...emptyLedger, ...theirs };
+    const table = other.table.length === 0 ? before.table : mergeTables(before.table, other.table);
+    const marks = currentRegions(table).map(({ id }) =>
+      laterMarks(marksIn(before, id), marksIn(other, id)),
+    );
+    const purgedUpToMs = Math.max(before.purgedUpToMs, other.purgedUpToMs);
+    this.#ledger = { table, isFilled: before.isFilled || other.isFilled, purgedUpToMs, marks };
+    this.#others = this.#findOthers();
+    if (!this.isFilled && this.#hasReceivedAll())
+      this.#ledger = { ...this.#ledger, isFilled: true };
+    if (this.#ledger.isFilled !== before.isFilled || this.version !== version)
+      this.save().listen(noop, noop);
+    if (this.version === version) return;
+    this.#changedAtMs = this.#system.clock.wallMs();
+    const regions = currentRegions(table).map(({ name }) => name);
+    this.#system.log.notice('the list of regions has changed', { regions });
+    for (const listener of this.#listeners) listener();
+  }
+
+  save(): Deferred<void> {
+    const ledger = this.#ledger;
+    const rows = sealMirrored(rowName, encodeLedger(ledger), this.#system);
+    return writeSynced(this.#store, rows).then(() => {
+      this.#saved = ledger;
+    });
+  }
+
+  #hasReceivedAll(): boolean {
+    const { own } = this;
+    if (own === undefined || own.isRemoved) return false;
+    return this.#others.every(({ id }) => this.marksOf(id).receivedUpToMs > 0);
+  }
+
+  #findOthers(): readonly Region[] {
+    return currentRegions(this.table).filter(({ id }) => id !== this.selfId);
+  }
+}
+
+function marksIn({ marks }: Ledger, id: number): RegionMarks {
+  const found = marks.find((one) => one.id === id);
+  return found ?? { id, deliveredUpToMs: 0, receivedUpToMs: 0, contactAtMs: 0 };
+}
+
+function laterMarks(a: RegionMarks, b: RegionMarks): RegionMarks {
+  return {
+    id: a.id,
+    deliveredUpToMs: Math.max(a.deliveredUpToMs, b.deliveredUpToMs),
+    receivedUpToMs: Math.max(a.receivedUpToMs, b.receivedUpToMs),
+    contactAtMs: Math.max(a.contactAtMs, b.contactAtMs),
+  };
+}

@@ -1,0 +1,122 @@
+/**
+ * Gathers the rows that this node commits into batches for the other regions. The batches exist only in
+ * memory: whatever is lost with them is a gap, which a repair closes.
+ */
+
+import type { Timer } from '../../base/runtime/interfaces.ts';
+import { isTransientError } from '../../cluster/transport/transport.ts';
+import { encodeRecord } from '../../model/causal/record-codec.ts';
+import { mergeIncoming } from '../../storage/records/incoming.ts';
+import type { QuorumReadDeps } from '../reads/quorum-read.ts';
+import type { OutgoingRecord } from '../replicator/commit-messages.ts';
+import { recordOf } from '../replicator/record-copies.ts';
+import { readMetadataFor } from './metadata-reader.ts';
+import { encodeBatch } from './record-messages.ts';
+
+export interface OutboxBatch {
+  readonly body: Buffer;
+  /** When its first row was committed, in ring time and on the monotonic clock. */
+  readonly wallMs: number;
+  readonly monotonicMs: number;
+}
+
+export interface OutboxListener {
+  onBatch(batch: OutboxBatch): void;
+  onGap(): void;
+}
+
+interface Draft extends Omit<OutboxBatch, 'body'> {
+  readonly records: Map<string, OutgoingRecord>;
+  bytes: number;
+}
+
+/** A batch costs each receiving node a message and a log append, however small it is. */
+const gatherMs = 20;
+export const targetBatchRecords = 500;
+export const targetBatchBytes: number = 256 * 1024;
+/** A transaction is split once its batch exceeds the target by this factor. */
+const splitFactor = 4;
+
+export class Outbox {
+  readonly #deps: QuorumReadDeps;
+  readonly #listener: OutboxListener;
+  #open: Draft | undefined;
+  /** Closed drafts that wait for their metadata, oldest first. */
+  readonly #closed: Draft[] = [];
+  #timer: Timer | undefined;
+
+  constructor(deps: QuorumReadDeps, listener: OutboxListener) {
+    this.#deps = deps;
+    this.#listener = listener;
+  }
+
+  /** The commit time of the oldest row that is in no batch yet. */
+  get oldestWallMs(): number | undefined {
+    return (this.#closed[0] ?? this.#open)?.wallMs;
+  }
+
+  add(rows: readonly (OutgoingRecord & { readonly row: Buffer })[]): void {
+    for (const row of rows) {
+      this.#open ??= this.#createDraft();
+      const { records } = this.#open;
+      const earlier = records.get(row.recordKey.id);
+      records.set(row.recordKey.id, earlier === undefined ? row : combine(earlier, row));
+      if (earlier === undefined) this.#open.bytes += row.row.length;
+      if (this.#isFull(splitFactor)) this.close();
+    }
+    if (this.#isFull(1)) this.close();
+  }
+
+  /** Ends the open batch now. */
+  close(): void {
+    const draft = this.#open;
+    this.#timer?.cancel();
+    this.#open = undefined;
+    if (draft !== undefined && this.#closed.push(draft) === 1) void this.#encodeClosed();
+  }
+
+  #isFull(factor: number): boolean {
+    if (this.#open === undefined) return false;
+    const { bytes, records } = this.#open;
+    return records.size >= factor * targetBatchRecords || bytes >= factor * targetBatchBytes;
+  }
+
+  #createDraft(): Draft {
+    const { clock, timers } = this.#deps.system;
+    this.#timer = timers.after(gatherMs, () => this.close());
+    return {
+      records: new Map(),
+      bytes: 0,
+      wallMs: clock.wallMs(),
+      monotonicMs: clock.monotonicMs(),
+    };
+  }
+
+  async #encodeClosed(): Promise<void> {
+    // The transaction that has closed the draft stores its rows later in this tick.
+    await Promise.resolve();
+    for (let [draft] = this.#closed; draft !== undefined; [draft] = this.#closed) {
+      const { wallMs, monotonicMs } = draft;
+      const records = [...draft.records.values()];
+      try {
+        const metadata = await readMetadataFor(this.#deps, records);
+        const body = encodeBatch({ metadata, records }, this.#deps.replica.flushed);
+        this.#listener.onBatch({ body, wallMs, monotonicMs });
+        this.#closed.shift();
+      } catch (error) {
+        if (!isTransientError(error)) throw error;
+        // The later drafts would each wait as long, and pile up meanwhile.
+        this.#closed.length = 0;
+        this.#listener.onGap();
+      }
+    }
+  }
+}
+
+/** An owner stores a batch as one transaction, in which each record may occur only once. */
+function combine(earlier: OutgoingRecord, later: OutgoingRecord): OutgoingRecord {
+  const [record, next] = [recordOf(earlier), recordOf(later)];
+  const merged = mergeIncoming({ vv: record.vv, record }, next);
+  if (merged === undefined) return earlier;
+  return merged === next ? later : { recordKey: later.recordKey, bytes: encodeRecord(merged) };
+}

@@ -1,0 +1,124 @@
+/** Mutants for the rules that link regions. */
+
+import type { Mutant } from './mutant-types.ts';
+
+type Edit = readonly [file: string, find: string, replace: string];
+
+function mutant(name: string, why: string, ...edits: readonly Edit[]): Mutant {
+  return {
+    ...{ name: `region-${name}`, why, spec: 'spec/sim/regions.spec.ts' },
+    edits: edits.map(([file, find, replace]) => ({ file: `lib/${file}`, find, replace })),
+  };
+}
+
+const owners = 'replication/frontend/node-transactions.ts';
+const links = 'cluster/regions/region-links.ts';
+const stream = 'replication/regions/region-stream.ts';
+
+export const regionMutants: readonly Mutant[] = [
+  mutant('serves-unfilled', 'a new region serves clients before it has the data', [
+    'server/node/regions.ts',
+    'if (!state.isFilled) return joining;',
+    '',
+  ]),
+  mutant('skips-ordered', 'fenced writes enter no stream', [
+    'replication/pipeline/commit/ordered-commit.ts',
+    'this.#deps.regions?.ship(rows);',
+    '',
+  ]),
+  mutant('ignores-gap', 'a dropped batch does not lead to a repair', [
+    stream,
+    'this.#remote.reportGap();',
+    '',
+  ]),
+  mutant('ignores-dead-member', 'the stream of a dead member counts as delivered', [
+    'cluster/regions/member-exchange.ts',
+    'for (const remote of remotes()) remote.reportGap();',
+    '',
+  ]),
+  mutant('ignores-restart', 'a region that has lost unsynced records is not repaired', [
+    links,
+    'beat.startedAtMs > (remote.heard?.startedAtMs ?? 0)',
+    'remote.heard === undefined',
+  ]),
+  mutant('old-backlog', 'a batch is sent after its keys have been reaped', [
+    stream,
+    'first.batch.monotonicMs >= oldestMs &&',
+    '(first.batch.monotonicMs >= oldestMs || true) &&',
+  ]),
+  mutant('elements-alone', 'elements travel without their metadata', [
+    'replication/regions/metadata-reader.ts',
+    'if (missing.size === 0) return [];',
+    'if (missing.size >= 0) return [];',
+  ]),
+  mutant('covers-gaps', 'a tombstone covers elements that have not arrived', [
+    owners,
+    'mayMissHints(recordKey) || isLinked()',
+    'mayMissHints(recordKey)',
+  ]),
+  mutant('covers-large-gaps', 'the same happens in large collections', [
+    'replication/transactions/emptied-keys.ts',
+    'owners.areSloppyWritesPending() || owners.isLinked()',
+    'owners.areSloppyWritesPending()',
+  ]),
+  mutant('drops-empty', 'a collection is deleted before its elements arrive', [
+    'replication/transactions/emptied-keys.ts',
+    'if (owners?.isLinked() !== true) return false;',
+    'if (owners?.isLinked() !== true || meta) return false;',
+  ]),
+  mutant('rewrites-survivors', 'a trim brings back what another region has removed', [
+    owners,
+    '=== 0 && !isLinked()',
+    '=== 0',
+  ]),
+  mutant('set-without-time', 'earlier elements of another region hide a SET', [
+    owners,
+    '!ring.isOwner(slot) || isLinked()',
+    '!ring.isOwner(slot)',
+  ]),
+  mutant('no-counter-tombstones', 'a removed total returns with a concurrent increment', [
+    'replication/transactions/counter-contexts.ts',
+    'down.length > 0 || regions?.isLinked() === true',
+    'down.length > 0',
+  ]),
+  mutant('early-field-removal', 'an expired field is removed before its extension arrives', [
+    'commands/hash/expired-fields.ts',
+    'call.deps.cluster.regions?.completeUpToMs',
+    '',
+  ]),
+  mutant('same-writers', 'two regions generate the same stream ID', [
+    'replication/frontend/ring-reader.ts',
+    'maxRegions * index + region',
+    'maxRegions * index',
+  ]),
+  mutant('local-flush', 'a flush does not ask the other regions', [
+    'replication/replicator/ring-flush.ts',
+    'await deps.regions.prepareFlush(dbs)',
+    '0',
+  ]),
+  mutant('local-reaper', 'a tombstone is purged although another region lacks it', [
+    'replication/regions/reaper-relay.ts',
+    '[...ring.ownersOf(slot), ...regions()]',
+    'ring.ownersOf(slot)',
+  ]),
+  mutant('ignores-clocks', 'reaping and flushes go on although the clocks differ', [
+    'cluster/regions/remote-region.ts',
+    '> maxClockOffsetMs',
+    '> 100 * maxClockOffsetMs',
+  ]),
+  mutant('accepts-restored', 'a restored region brings back deleted data', [
+    links,
+    'const outdated = this.#findOutdated(beat);',
+    'const outdated = this.#findOutdated(beat) && undefined;',
+  ]),
+  mutant('keeps-caches', 'merged records do not invalidate client caches', [
+    'replication/regions/region-merge.ts',
+    'onMerged(records);',
+    '',
+  ]),
+  mutant('sketch-last-wins', 'one of two concurrent HyperLogLogs is lost', [
+    'model/causal/sketch-merge.ts',
+    'if (union === undefined) return winner;',
+    'if (union === undefined || winner) return winner;',
+  ]),
+];

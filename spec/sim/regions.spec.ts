@@ -1,0 +1,462 @@
+/** The rules that link regions, one directed scenario each. regions.ts runs them under random faults. */
+
+import { expect } from 'chai';
+import { linkKinds } from '../../lib/cluster/regions/link-messages.ts';
+import { failedPeerCall } from '../../lib/cluster/transport/dialler.ts';
+import { decodeBatch, encodeBatch } from '../../lib/replication/regions/record-messages.ts';
+import type { CommittedRecord } from '../../lib/replication/replicator/commit-messages.ts';
+import { simulateRegions } from './regions.ts';
+import { regionGraceMs, SimRegions, type SimRegionsOptions } from './sim-regions.ts';
+import { SimStorage } from './sim-storage.ts';
+
+const [a, b, c] = [0, 1, 2];
+
+describe('linked regions', () => {
+  let regions: SimRegions;
+  const start = async (sizes: readonly number[], options: Partial<SimRegionsOptions> = {}) => {
+    regions = await SimRegions.start(95, { sizes, ...options });
+  };
+  const wait = (ms: number) => regions.time.advance(ms);
+  /** Runs commands on one connection, and returns the last reply. */
+  const on = async (region: number, ...commands: readonly string[]) => {
+    const ring = regions.at(region);
+    const node = ring.machines.findIndex(({ isUp }) => isUp);
+    const session = ring.session(node);
+    let reply: unknown;
+    for (const command of commands)
+      reply = await ring.time.run(ring.begin(node, session, ...command.split(' ')));
+    return reply;
+  };
+  const everywhere = async (command: string, expected: unknown) => {
+    for (const region of regions.rings.keys()) {
+      const reply = await on(region, command);
+      expect(
+        Array.isArray(reply) ? reply.toSorted() : reply,
+        `${region}: ${command}`,
+      ).to.deep.equal(expected);
+    }
+  };
+  /** Runs `work` while two regions are cut off from each other, and lets them converge. */
+  const apart = async (work: () => Promise<unknown>) => {
+    await regions.sync();
+    const heal = regions.cut(a, b);
+    await work();
+    heal();
+    await regions.sync();
+  };
+  /** Has a region omit records from what it sends, although the receiver acknowledges the rest. */
+  const omit = (region: number, isOmitted: (record: CommittedRecord) => boolean) => {
+    const undo = regions.at(region).machines.map(({ regionTransport: transport }) => {
+      if (transport === undefined) throw new Error('the node has no region');
+      const call = transport.call.bind(transport);
+      transport.call = (peer, kind, body, timeoutMs) => {
+        if (kind !== linkKinds.records) return call(peer, kind, body, timeoutMs);
+        const { metadata, records } = decodeBatch(body);
+        const kept = records.filter((record) => !isOmitted(record));
+        if (kept.length === records.length) return call(peer, kind, body, timeoutMs);
+        const rest = encodeBatch({ metadata, records: kept }, { of: () => 0 });
+        return call(peer, kind, rest, timeoutMs).then(() => failedPeerCall('lost'));
+      };
+      return () => {
+        transport.call = call;
+      };
+    });
+    return () => undo.map((one) => one());
+  };
+  const isElement = (name: string) => (record: CommittedRecord) =>
+    record.recordKey.isElement && record.recordKey.storageKey.toString('latin1').endsWith(name);
+  const untilEmpty = (among?: readonly number[]) =>
+    regions
+      .at(a)
+      .until(async () => (await regions.total('records', among)) === 0, 120_000, 'all is reaped');
+
+  for (const seed of [2, 3]) {
+    it(`keep their invariants under random faults with seed ${seed}`, async () => {
+      expect((await simulateRegions(seed)).failures).to.deep.equal([]);
+    });
+  }
+
+  describe('when one joins', () => {
+    it('answer LOADING there until it has every stored form', async () => {
+      regions = new SimRegions(95, { sizes: [3, 2], directives: { databases: '4' } });
+      await regions.at(a).bootstrap();
+      const members = Array.from({ length: 1500 }, (_, at) => `m${at}`).join(' ');
+      await on(
+        a,
+        `SADD large ${members}`,
+        'SUNIONSTORE chunks large',
+        'SREM chunks m7',
+        'SETBIT bits 4000000 1',
+      );
+      await on(
+        a,
+        'RPUSH packed x y',
+        'LPOP packed',
+        'HSET fields f 1',
+        'HEXPIRE fields 900 FIELDS 1 f',
+      );
+      await on(a, 'SELECT 3', 'SET gone 1', 'FLUSHDB', 'INCRBY kept 5');
+      const resume = omit(a, isElement('m1499'));
+      await regions.at(b).bootstrap();
+      await wait(5000);
+      expect(await on(b, 'SCARD large')).to.match(/^-LOADING/);
+      resume();
+      await regions.untilStreaming();
+      await everywhere('SCARD large', 1500);
+      await everywhere('SCARD chunks', 1499);
+      await everywhere('BITCOUNT bits', 1);
+      await everywhere('LRANGE packed 0 -1', ['y']);
+      expect(await on(b, 'HTTL fields FIELDS 1 f')).to.satisfy(([ttl]: [number]) => ttl > 800);
+      expect(await on(b, 'SELECT 3', 'MGET gone kept')).to.deep.equal([null, '5']);
+    });
+
+    it('admit neither a fifth region nor a name twice', async () => {
+      regions = new SimRegions(95, { sizes: [1, 1, 1, 1, 1], machines: 1 });
+      for (const region of [a, b, c, 3]) await regions.at(region).bootstrap();
+      await regions.untilStreaming([a, b, c, 3]);
+      await regions.at(4).bootstrap();
+      await wait(2000);
+      expect(regions.report(4)?.detail).to.equal('at most 4 regions can be linked');
+      regions.crash(4);
+      regions.at(4).reconfigured.set('e1', { region: 'b' });
+      await regions.at(4).startAll();
+      await wait(2000);
+      expect(regions.report(4)?.detail).to.include('already a region named b');
+      expect(await on(4, 'GET key')).to.match(/^-LOADING/);
+    });
+
+    it('stop a member that restarts without its region', async () => {
+      await start([2, 1]);
+      await regions.time.run(regions.at(a).stop(1));
+      regions.at(a).reconfigured.set('a2', { region: '' });
+      await regions.time.run(regions.at(a).start(1));
+      expect(`${regions.at(a).at(1).startError}`).to.include("set 'region' a");
+    });
+  });
+
+  describe('when both write', () => {
+    beforeEach(() => start([3, 1]));
+
+    it('show each kind of write after one trip', async () => {
+      await on(
+        a,
+        'SET string 1',
+        'HSET hash field 1',
+        'EVAL return(redis.call("INCR",KEYS[1])) 1 n',
+      );
+      await on(b, 'SET other 2');
+      await wait(150);
+      await everywhere('MGET string n other', ['1', '1', '2']);
+      await everywhere('HGET hash field', '1');
+    });
+
+    it('keep only the increments that a removal has not seen', async () => {
+      await on(a, 'INCRBY string 10', 'HSET hash n 10 other x', 'HSET deleted n 10');
+      await apart(async () => {
+        await on(a, 'DEL string', 'HDEL hash n', 'DEL deleted');
+        await on(b, 'INCRBY string 3', 'HINCRBY hash n 3', 'HINCRBY deleted n 3');
+      });
+      await wait(3000);
+      await everywhere('GET string', '3');
+      await everywhere('HGET hash n', '3');
+      await everywhere('HGET deleted n', '3');
+    });
+
+    it('merge HyperLogLogs into their union', async () => {
+      await apart(async () => {
+        await on(a, 'PFADD visitors x y');
+        await on(b, 'PFADD visitors y z');
+      });
+      await everywhere('PFCOUNT visitors', 3n);
+      await on(a, 'EXPIRE visitors 900', 'PFADD visitors w', 'RENAME visitors moved');
+      await regions.sync();
+      await everywhere('PFCOUNT moved', 4n);
+    });
+
+    it('do not bring back what one has removed while the other trimmed', async () => {
+      const members = Array.from({ length: 1500 }, (_, at) => `${at} m${at}`).join(' ');
+      await on(a, `ZADD board ${members}`, 'HSET session token x other y');
+      await apart(async () => {
+        await on(a, 'ZREMRANGEBYRANK board 0 1497', 'HEXPIRE session 900 FIELDS 1 token');
+        await on(b, 'ZREM board m1499', 'HDEL session token');
+      });
+      await everywhere('ZRANGE board 0 -1', ['m1498']);
+      await everywhere('HKEYS session', ['other']);
+    });
+
+    it('let a SET replace the earlier elements of the other region', async () => {
+      await apart(async () => {
+        await on(b, 'SADD key x');
+        await wait(50);
+        await on(a, 'SET key value');
+      });
+      await wait(5000);
+      await everywhere('GET key', 'value');
+    });
+
+    it('keep a field whose life the other region has extended in time', async () => {
+      await on(a, 'HSET hash kept 1 other 2', 'HPEXPIRE hash 3000 FIELDS 1 kept');
+      await apart(async () => {
+        await on(b, 'HPERSIST hash FIELDS 1 kept');
+        await wait(4000);
+      });
+      await everywhere('HKEYS hash', ['kept', 'other']);
+    });
+
+    it('generate different stream IDs, and deliver late entries', async () => {
+      await on(a, 'XGROUP CREATE stream g 0 MKSTREAM');
+      await apart(async () => {
+        await on(b, 'XADD stream 5-* from b');
+        await on(
+          a,
+          'XADD stream 5-* from a',
+          'XADD stream 9-* from a',
+          'XREADGROUP GROUP g c STREAMS stream >',
+        );
+      });
+      await everywhere('XLEN stream', 3);
+      expect(`${await on(a, 'XREADGROUP GROUP g c STREAMS stream >')}`).to.match(
+        /^stream,5-\d+,from,b$/,
+      );
+    });
+
+    it('wake blocked clients, invalidate caches and pass on chosen channels', async () => {
+      const ring = regions.at(b);
+      const [cache, subscriber] = [ring.session(0), ring.session(0)];
+      for (const command of ['HELLO 3', 'CLIENT TRACKING ON', 'GET cached'])
+        await ring.time.run(ring.begin(0, cache, ...command.split(' ')));
+      await ring.time.run(ring.begin(0, subscriber, 'PSUBSCRIBE', '*'));
+      const popped = ring.begin(0, ring.session(0), 'BLPOP', 'jobs', 0);
+      await on(b, 'CONFIG SET region-channels news.*');
+      await on(a, 'CONFIG SET region-channels news.*', 'SET cached 1', 'RPUSH jobs job');
+      await on(a, 'PUBLISH local 1', 'PUBLISH news.today 2');
+      expect(await ring.time.run(popped)).to.deep.equal(['jobs', 'job']);
+      await wait(500);
+      expect(`${ring.at(0).messagesTo(cache)}`).to.equal('invalidate,cached');
+      expect(
+        ring
+          .at(0)
+          .messagesTo(subscriber)
+          .map(String)
+          .filter((one) => one.startsWith('pmessage')),
+      ).to.deep.equal(['pmessage,*,news.today,2']);
+    });
+
+    it('flush all regions, or none', async () => {
+      await on(b, 'INCRBY n 10');
+      expect(await on(a, 'FLUSHALL')).to.equal('+OK');
+      expect(await on(b, 'INCR n')).to.equal(1);
+      await apart(async () => {
+        expect(await on(a, 'FLUSHALL')).to.match(/^-UNAVAILABLE region b .*nothing was flushed/);
+      });
+      await everywhere('GET n', '1');
+    });
+  });
+
+  describe('when records arrive with gaps', () => {
+    beforeEach(() => start([1, 1]));
+    const many = Array.from({ length: 1200 }, (_, at) => `m${at}`).join(' ');
+
+    for (const [size, first] of [
+      ['small', 'x'],
+      ['large', many],
+    ] as const) {
+      it(`rename only the elements of a ${size} collection that have arrived`, async () => {
+        await on(a, `SADD source ${first}`);
+        const resume = omit(a, isElement('early'));
+        await on(a, 'SADD source early', 'SADD source late');
+        await wait(500);
+        expect(await on(b, 'RENAME source target', 'SMISMEMBER target early late')).to.deep.equal([
+          0, 1,
+        ]);
+        resume();
+        await regions.sync();
+        await wait(3000);
+        await everywhere('SMEMBERS source', ['early']);
+      });
+    }
+
+    it('send the expiry of a collection with its elements', async () => {
+      const resume = omit(a, ({ recordKey }) => !recordKey.isElement);
+      await on(a, 'HSET session first 1', 'EXPIRE session 900');
+      await wait(100);
+      await on(a, 'HSET session second 2');
+      await wait(5000);
+      resume();
+      await regions.sync();
+      await everywhere('EXPIRETIME session', await on(a, 'EXPIRETIME session'));
+      expect(await on(b, 'TTL session')).to.be.above(800);
+    });
+
+    it('keep a collection whose elements have not arrived', async () => {
+      const resume = omit(a, ({ recordKey }) => recordKey.isElement);
+      await on(a, 'HINCRBY counts n 1', 'EXPIRE counts 900');
+      await wait(500);
+      await on(b, 'HGETALL counts');
+      await wait(5000);
+      resume();
+      await regions.sync();
+      await wait(3000);
+      await everywhere('HGET counts n', '1');
+      for (const region of [a, b]) expect(await on(region, 'TTL counts')).to.be.above(800);
+    });
+
+    it('drop a collection that both have emptied, once nothing can be missing', async () => {
+      await on(a, 'SADD set x y');
+      await apart(async () => {
+        await on(a, 'SREM set x');
+        await on(b, 'SREM set y');
+      });
+      await wait(10_000);
+      await everywhere('KEYS *', []);
+    });
+  });
+
+  describe('after a failure', () => {
+    it('repair what a full backlog has dropped, and wait for that', async () => {
+      await start([3, 1], { directives: { 'region-backlog-bytes': '1kb' } });
+      await apart(async () => {
+        for (let at = 0; at < 50; at += 1) await on(a, `SET key${at} value`);
+        await wait(3000);
+        expect(regions.report(b)?.others[0]?.lagMs).to.be.above(3000);
+        expect(await on(a, 'DYN.REGION WAIT 500')).to.match(/^-TRYAGAIN/);
+      });
+      await everywhere('DBSIZE', 50);
+    });
+
+    it('repair the stream of a member that stays down', async () => {
+      await start([3, 1]);
+      await wait(15_000);
+      const resume = omit(a, () => true);
+      for (let at = 0; at < 20; at += 1) await on(a, `INCR key${at}`);
+      regions.at(a).crash(2, 'process');
+      resume();
+      await regions.sync();
+      expect(await on(b, 'DBSIZE')).to.equal(20);
+    });
+
+    it('refill a region that has lost its latest writes in a power failure', async () => {
+      await start([1, 1]);
+      await regions.time.run(regions.at(b).stop(0));
+      const { disk } = regions.at(b).at(0);
+      const before = new SimStorage(regions.time.timers(), regions.time.random);
+      before.copyFrom(disk);
+      await regions.at(b).startAll();
+      await on(a, 'SET key value');
+      await regions.sync();
+      await wait(2000);
+      regions.crash(b);
+      disk.copyFrom(before);
+      await regions.at(b).startAll();
+      await wait(8000);
+      expect(await on(b, 'GET key')).to.equal('value');
+    });
+
+    it('reap nothing while a region is away, and again once it is removed', async () => {
+      await start([1, 1, 1]);
+      await on(c, 'SET key value');
+      await regions.sync();
+      const heals = [regions.cut(a, c), regions.cut(b, c)];
+      await on(b, 'DEL key');
+      await wait(4 * regionGraceMs);
+      expect(await regions.total('tombstones', [a, b])).to.equal(2);
+      expect(regions.report(b)?.reapingBlocker).to.equal('region c is unreachable');
+      expect(await on(b, 'DYN.REGION REMOVE c')).to.equal('+OK');
+      await untilEmpty([a, b]);
+      await on(c, 'SET late value');
+      for (const heal of heals) heal();
+      await wait(10_000);
+      expect(await on(a, 'MGET key late')).to.deep.equal([null, null]);
+      expect(await on(c, 'SET key value')).to.match(/^-CLUSTERDOWN this region has been removed/);
+    });
+
+    it('keep a tombstone that another region has not stored', async () => {
+      await start([1, 1]);
+      await on(a, 'SET key value');
+      await regions.sync();
+      const resume = omit(a, () => true);
+      await on(a, 'DEL key');
+      await wait(4 * regionGraceMs);
+      resume();
+      await regions.sync();
+      await untilEmpty();
+      await everywhere('GET key', null);
+    });
+
+    it('do not send an old backlog after its keys were reaped', async () => {
+      await start([1, 1]);
+      const resume = omit(b, ({ bytes }) => bytes.includes('outdated'));
+      await on(b, 'SET key outdated');
+      await wait(500);
+      await on(b, 'DEL key');
+      await untilEmpty();
+      await wait(3 * regionGraceMs);
+      resume();
+      await wait(5000);
+      await everywhere('GET key', null);
+    });
+
+    it('refuse a region that is restored from before a purge', async () => {
+      await start([1, 1]);
+      await on(a, 'SET key value');
+      await regions.sync();
+      await wait(2000);
+      const { disk } = regions.at(b).at(0);
+      const backup = new SimStorage(regions.time.timers(), regions.time.random);
+      backup.copyFrom(disk);
+      await on(a, 'DEL key');
+      await untilEmpty();
+      regions.crash(b);
+      disk.copyFrom(backup);
+      await regions.at(b).startAll();
+      await wait(10_000);
+      expect(await on(a, 'GET key')).to.equal(null);
+      expect(regions.report(a)?.others[0]?.state).to.equal('refused');
+      expect(await on(b, 'SET other 1')).to.match(/^-CLUSTERDOWN this region was restored/);
+    });
+
+    it('fold the shares of a counter without losing those of another region', async () => {
+      await start([1, 1]);
+      for (let restarts = 0; restarts < 14; restarts += 1) {
+        await on(b, 'INCR n');
+        await wait(100);
+        regions.crash(b);
+        await regions.at(b).startAll();
+      }
+      await on(b, 'INCR n');
+      const sizeOf = () => regions.records(a).join().length;
+      await regions.sync();
+      const before = sizeOf();
+      await regions.at(a).until(() => sizeOf() < before / 2, 120_000, 'the counter is smaller');
+      await wait(3 * regionGraceMs);
+      await apart(async () => {
+        await on(a, 'INCR n');
+        await on(b, 'INCR n');
+      });
+      await everywhere('GET n', '17');
+    });
+
+    it('stop reaping and flushing while their clocks differ', async () => {
+      regions = new SimRegions(95, { sizes: [1, 1] });
+      regions.at(b).at(0).offsetMs = 3000;
+      for (const ring of regions.rings) await ring.bootstrap();
+      await regions.untilStreaming();
+      expect(await on(a, 'FLUSHALL')).to.match(/^-UNAVAILABLE region b has a clock/);
+      await on(a, 'SET key value', 'DEL key');
+      await wait(4 * regionGraceMs);
+      expect(await regions.total('tombstones')).to.equal(2);
+    });
+  });
+
+  it('go on streaming while both rings change their members', async () => {
+    await start([3, 3], { machines: 4 });
+    const joins = [a, b].map((region) => regions.at(region).join(3, [0]));
+    for (let at = 0; at < 100; at += 1) {
+      expect(await on(at % 2, `INCR key${at % 25}`)).to.be.a('number');
+      await wait(50);
+    }
+    await regions.time.run(Promise.all(joins));
+    await regions.sync();
+    for (let at = 0; at < 25; at += 1) await everywhere(`GET key${at}`, '4');
+  });
+});
