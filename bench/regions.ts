@@ -1,0 +1,179 @@
+/**
+ * Measures what a link costs two regions of three local nodes that are 80 ms apart: the latency of
+ * commands, the delay until the other region shows a write, the CPU time of a job, and the time to fill.
+ *
+ *   npm run bench:regions -- [--parts latency,jobs,fill] [--seconds n] [--rate n] [--keys n]
+ */
+
+import { copyFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { Redis } from 'ioredis';
+import { fillSource } from '../spec/support/import-source.ts';
+import { RequestStream } from '../spec/support/open-loop-load.ts';
+import { RegionProcesses } from '../spec/support/region-processes.ts';
+import { RingProcess } from '../spec/support/ring-process.ts';
+import { parseOptions } from '../spec/support/script-options.ts';
+import { createTempDirectory, RealRedis } from '../spec/support/server-process.ts';
+import { openBullMq } from './job-queues.ts';
+import { parsePositive } from './options.ts';
+import { cpuMicros, waitUntilIdle } from './processes.ts';
+import { formatNumber, median, printRow } from './table.ts';
+
+const { values } = parseOptions(import.meta.url, {
+  parts: { type: 'string', default: 'latency,jobs,fill' },
+  seconds: { type: 'string', default: '5' },
+  rate: { type: 'string', default: '500' },
+  keys: { type: 'string', default: '100000' },
+});
+const seconds = parsePositive('seconds', values.seconds);
+const rate = parsePositive('rate', values.rate);
+const keys = parsePositive('keys', values.keys);
+const rounds = 5;
+const jobsPerNode = 700;
+const warmUpCommands = 50_000;
+const syncTimeoutMs = 600_000;
+
+const up = { delayMs: 40 };
+const links = { up, slow: { delayMs: 500, bytesPerSecond: 20_000 }, cut: { isCut: true } };
+const script = "return redis.call('SET', KEYS[1], redis.call('GET', KEYS[1]) and 2 or 1)";
+const commands: Record<string, (client: Redis, key: number) => Promise<unknown>> = {
+  GET: (client, key) => client.get(`s${key}`),
+  SET: (client, key) => client.set(`s${key}`, 'v'.repeat(50)),
+  HSET: (client, key) => client.hset(`h${key}`, 'field', key),
+  INCR: (client, key) => client.incr(`n${key}`),
+  EVAL: (client, key) => client.eval(script, 1, `e${key}`),
+};
+const senders = Object.values(commands);
+
+const pidsOf = (...rings: readonly RingProcess[]): number[] =>
+  rings.flatMap(({ nodes }) => nodes.map(({ pid }) => pid));
+const quantile = (samples: readonly number[], share: number): number =>
+  samples.toSorted((a, b) => a - b)[Math.floor(share * samples.length)] ?? Number.NaN;
+
+function send(ring: RingProcess, index: number): Promise<unknown> | undefined {
+  return senders[index % senders.length]?.(ring.node(index % 3).client, (index * 7919) % 10_007);
+}
+
+async function warmUp(ring: RingProcess): Promise<void> {
+  for (let first = 0; first < warmUpCommands; first += 50)
+    await Promise.all(Array.from({ length: 50 }, (_, at) => send(ring, first + at)));
+}
+
+/** Returns the p99 of each command under an open-loop load. */
+async function measureP99(ring: RingProcess): Promise<readonly number[]> {
+  const samples = senders.map((): number[] => []);
+  const stream = new RequestStream(rate, async (index) => {
+    const startMs = performance.now();
+    await send(ring, index);
+    samples[index % senders.length]?.push(performance.now() - startMs);
+  });
+  await new Promise((resolve) => setTimeout(resolve, 1000 * seconds));
+  await stream.stop();
+  return samples.map((times) => quantile(times, 0.99));
+}
+
+async function measureVisibility(from: RingProcess, to: RingProcess): Promise<void> {
+  const delays: number[] = [];
+  for (let at = 0; at < 200; at += 1) {
+    await from.node(at % 3).client.set(`visible${at}`, 1);
+    const startMs = performance.now();
+    const isAbsent = async () => (await to.node(at % 3).client.get(`visible${at}`)) === null;
+    while (await isAbsent())
+      if (performance.now() - startMs > 10_000) throw new Error('no arrival');
+    delays.push(performance.now() - startMs);
+  }
+  const [p50, p99] = [0.5, 0.99].map((share) => formatNumber(quantile(delays, share), 0));
+  console.log(`a write is visible in the other region after ${p50} ms (p50), ${p99} ms (p99)`);
+}
+
+/** Alternates between the rings, so that a noisy moment affects all cases alike. */
+async function latency(regions: RegionProcesses, unlinked: RingProcess): Promise<void> {
+  const [first, second] = regions.rings as [RingProcess, RingProcess];
+  for (const ring of [unlinked, first]) await warmUp(ring);
+  const cases = [['unlinked', undefined], ...Object.entries(links)] as const;
+  const results = cases.map((): (readonly number[])[] => []);
+  for (let round = 0; round < rounds; round += 1) {
+    for (const [at, [, link]] of cases.entries()) {
+      await regions.sync(syncTimeoutMs);
+      regions.set(link ?? up);
+      results[at]?.push(await measureP99(link === undefined ? unlinked : first));
+      regions.set(up);
+    }
+  }
+  printRow(['p99 in ms', ...Object.keys(commands)]);
+  for (const [at, [name]] of cases.entries()) {
+    const p99Of = (command: number) => median((results[at] ?? []).map((run) => run[command] ?? 0));
+    printRow([name, ...senders.map((_, command) => formatNumber(p99Of(command), 1))]);
+  }
+  await regions.sync(syncTimeoutMs);
+  await measureVisibility(first, second);
+}
+
+async function jobs(regions: RegionProcesses, unlinked: RingProcess): Promise<void> {
+  printRow(['BullMQ', 'CPU us/job', 'other region', 'jobs/s']);
+  for (const [name, ring, ...others] of [
+    ['unlinked', unlinked],
+    ['linked', ...(regions.rings as [RingProcess, RingProcess])],
+  ] as const) {
+    const queue = await openBullMq(ring.nodes.map(({ host, port }) => ({ host, port })));
+    await queue.run(2 * jobsPerNode);
+    await waitUntilIdle(pidsOf(ring, ...others));
+    const usage = () => [cpuMicros(pidsOf(ring)), cpuMicros(pidsOf(...others))];
+    const [startMs, before] = [performance.now(), usage()];
+    await queue.run(jobsPerNode);
+    const perSecond = (3000 * jobsPerNode) / (performance.now() - startMs);
+    const micros = usage().map((now, at) => (now - (before[at] ?? 0)) / (3 * jobsPerNode));
+    printRow([name, ...[...micros, perSecond].map((value) => formatNumber(value, 0))]);
+    await queue.close();
+  }
+}
+
+async function fill(): Promise<void> {
+  const dir = createTempDirectory();
+  const server = await RealRedis.start('--dir', dir);
+  const source = new Redis(server.port, '127.0.0.1');
+  await fillSource(source, keys);
+  await source.save();
+  source.disconnect();
+  await server.remove();
+  const regions = new RegionProcesses();
+  regions.set(up);
+  const time = async (name: string, work: () => Promise<unknown>): Promise<void> => {
+    const startMs = performance.now();
+    await work();
+    console.log(`${name}: ${formatNumber((performance.now() - startMs) / 1000, 1)} s`);
+  };
+  try {
+    const first = (await regions.add({ nodes: 3 })).node(0);
+    copyFileSync(join(dir, 'dump.rdb'), join(first.dir, 'dump.rdb'));
+    await time(`import of ${keys} keys`, () => first.client.call('DYN.LOAD'));
+    await time('start and fill of a new region', () => regions.add({ nodes: 3 }));
+  } finally {
+    await regions.remove();
+  }
+}
+
+/** Gives `measure` two linked regions and an unlinked ring. */
+async function compare(measure: typeof latency): Promise<void> {
+  const regions = new RegionProcesses();
+  regions.set(up);
+  const unlinked = await RingProcess.start({ nodes: 3 });
+  try {
+    await regions.add({ nodes: 3 });
+    await regions.add({ nodes: 3 });
+    await measure(regions, unlinked);
+  } finally {
+    await Promise.all([regions.remove(), unlinked.remove()]);
+  }
+}
+
+const parts = new Map([
+  ['latency', () => compare(latency)],
+  ['jobs', () => compare(jobs)],
+  ['fill', fill],
+]);
+for (const name of values.parts.split(',')) {
+  const part = parts.get(name);
+  if (part === undefined) throw new Error(`--parts takes latency, jobs and fill, got ${name}`);
+  await part();
+}
