@@ -249,8 +249,8 @@ export const collectionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/commands/stream/delivery-history.ts',
-        find: 'range.writer === writer && range.after < id',
-        replace: 'range.after < id',
+        find: 'found?.writer === writer && found.after < id',
+        replace: 'ranges.some((range) => range.after < id && id <= range.last)',
       },
     ],
   },
