@@ -21,9 +21,12 @@ export interface CommandLine {
 
 /**
  * Splits the arguments into directives, leaving the validation of names and values to the caller.
- * Throws a `ConfigError` on a syntax error.
+ * Throws a `ConfigError` on a syntax error. The caller's `ownOptions` are returned like directives.
  */
-export function parseCommandLine(args: readonly string[]): CommandLine {
+export function parseCommandLine(
+  args: readonly string[],
+  ownOptions: readonly string[] = [],
+): CommandLine {
   // Short flags count only as the first argument. Anywhere else, `-v` could be a password.
   const help = args.includes('--help') || args[0] === '-h';
   const version = args.includes('--version') || args[0] === '-v';
@@ -32,7 +35,7 @@ export function parseCommandLine(args: readonly string[]): CommandLine {
   let standardInput = false;
   for (const [at, arg] of (help || version ? [] : args).entries()) {
     const last = directives.at(-1);
-    const directive = parseDirectiveArgument(arg);
+    const directive = parseDirectiveArgument(arg, ownOptions);
     if (arg === '-' && (at === 0 || at === args.length - 1)) standardInput = true;
     else if (directive !== undefined) directives.push(directive);
     else if (arg.startsWith('--') && last?.[1].length !== 0) directives.push([arg, []]);
@@ -47,9 +50,12 @@ export function parseCommandLine(args: readonly string[]): CommandLine {
  * Parses `--port`, `--port=7000`, or a directive and its values in one argument, as is common in
  * Compose files. Returns undefined if `arg` names no known directive.
  */
-function parseDirectiveArgument(arg: string): [string, string[]] | undefined {
+function parseDirectiveArgument(
+  arg: string,
+  ownOptions: readonly string[],
+): [string, string[]] | undefined {
   const [, name = '', separator, value = ''] = /^--([\w-]+)(?:([=\t-\r ])(.*))?$/s.exec(arg) ?? [];
-  if (!isDirectiveName(name)) return undefined;
+  if (!isDirectiveName(name) && !ownOptions.includes(name.toLowerCase())) return undefined;
   if (separator === '=') return [name, value === '' ? [] : [value]];
   const words = splitInline(encodeLossless(value))?.map(decodeLossless);
   if (words === undefined) throw new ConfigError(`unbalanced quotes after --${name}`);

@@ -95,7 +95,7 @@ export function planCluster(
   busyPorts: readonly number[] = [],
   environment: Environment = {},
 ): ClusterPlan | undefined {
-  const line = parseCommandLine(args);
+  const line = parseCommandLine(args, ['regions']);
   if (line.help) return undefined;
   const ringSize = parseNodeCount(line.file);
   const isRegions = ([name]: readonly [string, unknown]): boolean =>

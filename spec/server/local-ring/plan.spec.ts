@@ -100,6 +100,19 @@ describe('local ring planning', () => {
     expect(config.isExplicitlySet('bootstrap')).to.equal(false);
   });
 
+  it('plans one ring for each of the --regions, and links the later ones to the first', () => {
+    for (const option of [['--regions', '2'], ['--regions=2']]) {
+      const configs = plan('2', ...option).nodes.map(({ args }) => configOf(args));
+      const valuesOf = (name: string) => configs.map((config) => config.text(name));
+      expect(valuesOf('region')).to.deep.equal(['r1', 'r1', 'r2', 'r2']);
+      expect(valuesOf('bootstrap')).to.deep.equal(['yes', 'no', 'yes', 'no']);
+      expect(valuesOf('seeds')[2]).to.match(/:17003\b.*:17004$/);
+      expect(valuesOf('region-port')).to.deep.equal(['17005', '17006', '17007', '17008']);
+      expect(valuesOf('region-seeds')[2]).to.match(/:17005\b.*:17006$/);
+    }
+    expect(() => planCluster(['3', '--regions', '5'])).to.throw(ConfigError, 'between 1 and 4');
+  });
+
   it('returns no plan when --help is passed', () => {
     expect(planCluster(['--help'])).to.equal(undefined);
   });
