@@ -67,14 +67,13 @@ export const brokenBuilds: readonly Mutant[] = [
       },
       {
         file: 'lib/replication/antientropy/reaper.ts',
-        find: 'const responses = await this.#owners.broadcast(holders, kind, [], runLocally);',
-        replace: 'const responses: readonly Buffer[] = [];',
+        find: 'this.#owners.straySlots(this.#deps.ring.holders, isRecent)',
+        replace: 'this.#owners.straySlots([], isRecent)',
       },
       {
         file: 'lib/replication/antientropy/reaper.ts',
-        find: 'await this.#owners.broadcast(batch.owners, peerKinds.purge, purgeable, runLocally);',
-        replace:
-          'await this.#owners.broadcast(batch.owners, peerKinds.purge, purgeable, runLocally).catch(() => []);',
+        find: 'await this.#owners.purge(batch.owners, purgeable);',
+        replace: 'await this.#owners.purge(batch.owners, purgeable).catch(() => {});',
       },
     ],
   },
