@@ -276,6 +276,23 @@ describe('linked regions', () => {
       });
     }
 
+    it('drain an emptied list again without deleting the element that is missing', async () => {
+      const drain = () => on(b, 'MULTI', 'LRANGE list 0 -1', 'DEL list', 'EXEC');
+      await on(a, 'RPUSH list first');
+      await regions.sync();
+      const resume = omit(a, ({ bytes }) => bytes.includes('early'));
+      await on(a, 'RPUSH list early', 'RPUSH list late');
+      await wait(500);
+      expect(await drain()).to.deep.equal([['first', 'late'], 1]);
+      await on(a, 'EXPIRE list 900');
+      await wait(500);
+      expect(await drain()).to.deep.equal([[], 1]);
+      resume();
+      await regions.sync();
+      await wait(3000);
+      await everywhere('LRANGE list 0 -1', ['early']);
+    });
+
     it('send the expiry of a collection with its elements', async () => {
       const resume = omit(a, ({ recordKey }) => !recordKey.isElement);
       await on(a, 'HSET session first 1', 'EXPIRE session 900');

@@ -100,7 +100,9 @@ export function mustDeleteIndividually(
     return false;
   const { size, snapshots } = collection;
   const isLarge = size > maxIndividualRemovals || snapshots.length > 0;
-  if (size === 0 || (isLarge && !mayHaveGaps(meta, owners))) return false;
+  // In a linked ring, an empty collection stays visible while its missing elements may arrive.
+  if (size === 0 && !owners.isLinked()) return false;
+  if (isLarge && !mayHaveGaps(meta, owners)) return false;
   return !maySupersedeAllElements(meta, owners, size);
 }
 
