@@ -65,7 +65,7 @@ export interface RingFormationOptions extends SeedsOptions {
   readonly isGiven: (directive: string) => boolean;
   readonly transport: Pick<Transport, 'dial' | 'stopDialling'>;
   info(): MemberInfo;
-  /** Set if a ring that this node creates joins another region, which has to answer first. */
+  /** Fetches the ring key and settings from `region-seeds`. If set, ring creation waits for it. */
   readonly fetchOrigin?: (() => Promise<RingOrigin>) | undefined;
   /** Name or ID of the dead member to replace, or an empty string. */
   readonly replace: string;

@@ -17,7 +17,7 @@ import { IdentityError } from '../membership/identity.ts';
 import type { PeerAddress } from '../transport/transport.ts';
 import { maxRegions, type RegionTable } from './table-core.ts';
 
-/** What this region knows about its exchange with another one. Each time only increases. */
+/** Replication progress between this region and another. The timestamps never decrease. */
 export interface RegionMarks {
   readonly id: number;
   /** The other region holds all writes that this one acknowledged before this time. */
@@ -28,7 +28,7 @@ export interface RegionMarks {
   readonly contactAtMs: number;
 }
 
-/** What the members of a region share and store about its links. */
+/** The list of regions and their replication progress. Every member stores a copy. */
 export interface Ledger {
   readonly table: RegionTable;
   /** True once a new region has received the data of all others. */

@@ -115,7 +115,7 @@ export class RegionLinks {
   #refresh(): void {
     const { network, state, system } = this.#deps;
     const others = state.own?.isRemoved === false ? state.others : [];
-    // A survivor may hold writes of a removed region that the others lack.
+    // Force a repair: a removed region's last writes may have reached only some of the other regions.
     for (const remote of this.#remotes) remote.reportGap();
     this.#remotes = others.map(
       (region) =>

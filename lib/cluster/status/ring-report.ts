@@ -110,7 +110,7 @@ export interface RegionsReport {
   readonly state: 'active' | 'joining' | 'removed' | 'outdated';
   /** Why the region has not been admitted yet. */
   readonly detail: string;
-  /** Why no region reaps tombstones, or empty if they do. */
+  /** The reason why tombstone reaping is blocked in all regions, or empty if it is not blocked. */
   readonly reapingBlocker: string;
   readonly reapingBlockedMs: number;
   /** Published messages that the reporting member could not pass on, since it started. */

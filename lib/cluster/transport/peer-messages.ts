@@ -193,7 +193,7 @@ export const peerMessages = {
 
   /** Exchanges the state of the links to other regions (member-messages.ts). */
   regionStatus: background(115, 'member'),
-  /** The parts of another region's requests that the receiver coordinates (record-messages.ts). */
+  /** Requests from another region, forwarded by a gateway to the coordinator (record-messages.ts). */
   regionRecords: background(116, 'keep'),
   regionOffer: background(117, 'read'),
   regionSlots: background(118, 'read'),

@@ -27,7 +27,7 @@ export class UnreplicatedTransactions {
   /** Tracks the slots of an accepted proposal until it is applied or dropped. */
   trackSlots(slots: readonly number[], shown: Deferred<void>): void {
     const distinct = new Set(slots);
-    // A proposal can have thousands of slots. Those without another proposal share this list.
+    // A proposal can span thousands of slots, so all slots with no other proposal share one array.
     const alone = [shown];
     for (const slot of distinct)
       this.#bySlot.set(slot, this.#bySlot.get(slot)?.concat(alone) ?? alone);

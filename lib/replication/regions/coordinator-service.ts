@@ -1,4 +1,4 @@
-/** Answers the parts of another region's requests whose slots this node coordinates. */
+/** Handles merge and comparison requests from other regions for the slots that this node coordinates. */
 
 import { emptyBytes, ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
