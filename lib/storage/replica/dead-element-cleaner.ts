@@ -71,10 +71,12 @@ const orphanSweepMs = 3_600_000;
 const maxExpiredKeys = 10_000;
 
 /**
- * Result of a cleanup: no rows remain (`empty`), some were kept (`others`), or not all were
- * examined (`unfinished`).
+ * The rows that a cleanup has kept: none, only tombstones, or others too. Tombstones outlive their key
+ * if they cancel counters.
  */
-type Outcome = 'empty' | 'others' | 'unfinished';
+type Remainder = 'empty' | 'tombstones' | 'others';
+/** `unfinished` means that not all rows were examined. */
+type Outcome = Remainder | 'unfinished';
 
 /** Called between pages. Returning false stops the cleanup. */
 type ShouldContinue = () => MaybePromise<boolean>;
@@ -339,20 +341,25 @@ export class DeadElementCleaner {
     pages: Iterable<readonly RecordKey[]>,
     shouldContinue: ShouldContinue,
   ): Promise<Outcome> {
-    let outcome: Outcome = 'empty';
+    let outcome: Remainder = 'empty';
     for (const recordKeys of pages) {
-      if ((await this.#remove(meta, recordKeys)) < recordKeys.length) outcome = 'others';
+      outcome = joinRemainders(outcome, await this.#remove(meta, recordKeys));
       if (recordKeys.length === pageRows && !(await shouldContinue())) return 'unfinished';
     }
     return outcome;
   }
 
   async #removeStored(meta: RecordKey, shouldContinue: ShouldContinue): Promise<Outcome> {
-    let outcome: Outcome = 'empty';
+    let outcome: Remainder = 'empty';
     for await (const { rows, isLast } of this.#pagesOf(meta)) {
-      const recordKeys = this.#possiblyDead(meta, rows).map(({ key }) => childRecordKey(meta, key));
-      const gone = recordKeys.length === 0 ? 0 : await this.#remove(meta, recordKeys);
-      if (gone < rows.length) outcome = 'others';
+      const mayBeDead = this.#createDeadRowFilter(meta);
+      const recordKeys: RecordKey[] = [];
+      for (const row of rows) {
+        if (mayBeDead(row)) recordKeys.push(childRecordKey(meta, row.key));
+        else outcome = joinRemainders(outcome, remainderOf(row.value));
+      }
+      if (recordKeys.length > 0)
+        outcome = joinRemainders(outcome, await this.#remove(meta, recordKeys));
       if (!isLast && !(await shouldContinue())) return 'unfinished';
     }
     return outcome;
@@ -400,18 +407,16 @@ export class DeadElementCleaner {
     }
   }
 
-  /** Filters out the rows that are evidently still live, so that they need not be read again. */
-  #possiblyDead(meta: RecordKey, page: readonly StorageEntry[]): readonly StorageEntry[] {
+  /** The filter rejects the rows that evidently must stay, so that they need not be read again. */
+  #createDeadRowFilter(meta: RecordKey): (element: StorageEntry) => boolean {
     const row = this.#replica.rows.find(meta);
-    if (row === undefined || row.length === 0) return page;
-    if (isDeadRow(row, expiryTimeMs(this.#system.clock))) return page;
+    if (row === undefined || row.length === 0 || isDeadRow(row, expiryTimeMs(this.#system.clock)))
+      return () => true;
     const flushTimestamp = this.#replica.flushed.of(meta.db);
-    return page.filter(
-      ({ key, value }) =>
-        !this.#store.verify(key, value) ||
-        supersedesElement(row, value, flushTimestamp) ||
-        statusUnderKey(row, value) !== undefined,
-    );
+    return ({ key, value }) =>
+      !this.#store.verify(key, value) ||
+      supersedesElement(row, value, flushTimestamp) ||
+      statusUnderKey(row, value) !== undefined;
   }
 
   /**
@@ -456,9 +461,10 @@ export class DeadElementCleaner {
     return seen;
   }
 
-  /** Deletes the dead rows among the given elements and returns how many are gone. */
-  async #remove(meta: RecordKey, recordKeys: readonly RecordKey[]): Promise<number> {
+  /** Deletes the dead rows among the given elements. */
+  async #remove(meta: RecordKey, recordKeys: readonly RecordKey[]): Promise<Remainder> {
     const nowMs = expiryTimeMs(this.#system.clock);
+    let remainder: Remainder = 'empty';
     let packDots = emptyVersionVector;
     try {
       const { gone, done } = await this.#replica.maintenance.removeElements(
@@ -472,20 +478,25 @@ export class DeadElementCleaner {
           if (endsAll) packDots = dotsOfPacks(activePacksInRow(row));
           if (packDots.length > 0) return [];
           const conditions = { endsAll, flushTimestamp: this.#replica.flushed.of(meta.db) };
-          return recordKeys.filter((recordKey) =>
-            isObsolete(row, recordKey, find(recordKey), conditions),
-          );
+          return recordKeys.filter((recordKey) => {
+            const element = find(recordKey);
+            if (isObsolete(row, recordKey, element, conditions)) return true;
+            remainder = joinRemainders(remainder, remainderOf(element));
+            return false;
+          });
         },
       );
       await done;
       this.removed += gone;
-      if (packDots.length === 0) return gone;
+      if (packDots.length === 0) return remainder;
       // If the clock stepped back, the packed values would appear in place of the removed rows.
       await this.#replica.maintenance.cover(meta, packDots, (row) => isDeadRow(row, nowMs));
       return await this.#remove(meta, recordKeys);
     } catch (error) {
       if (!(error instanceof StoreError && error.code === 'corrupt')) throw error;
-      return (await this.#dropCorrupt(meta, recordKeys)) ? this.#remove(meta, recordKeys) : 0;
+      return (await this.#dropCorrupt(meta, recordKeys))
+        ? this.#remove(meta, recordKeys)
+        : 'others';
     }
   }
 
@@ -512,6 +523,15 @@ export class DeadElementCleaner {
     );
     return dropped.includes(true);
   }
+}
+
+function remainderOf(element: Buffer | undefined): Remainder {
+  if (element === undefined) return 'empty';
+  return readRecordStatus(element).state === 'deleted' ? 'tombstones' : 'others';
+}
+
+function joinRemainders(a: Remainder, b: Remainder): Remainder {
+  return a === 'others' || b === 'empty' ? a : b;
 }
 
 function sizeOf(rows: readonly StorageEntry[]): number {
