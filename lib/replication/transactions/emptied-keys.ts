@@ -89,7 +89,8 @@ function mayHaveGaps(meta: StagedRecord, owners: KeyOwnersView): boolean {
 
 /**
  * True if a transaction that has read a collection must delete it element by element. One tombstone
- * could supersede sloppy writes that its client has not seen (rule: ordered handoff).
+ * could supersede sloppy writes that its client has not seen (rule: ordered handoff). That also holds
+ * for an empty collection, which stays visible while its missing elements may arrive.
  */
 export function mustDeleteIndividually(
   meta: StagedRecord,
@@ -100,8 +101,6 @@ export function mustDeleteIndividually(
     return false;
   const { size, snapshots } = collection;
   const isLarge = size > maxIndividualRemovals || snapshots.length > 0;
-  // In a linked ring, an empty collection stays visible while its missing elements may arrive.
-  if (size === 0 && !owners.isLinked()) return false;
   if (isLarge && !mayHaveGaps(meta, owners)) return false;
   return !maySupersedeAllElements(meta, owners, size);
 }
