@@ -150,6 +150,34 @@ describe('linked regions', () => {
       await everywhere('HGET hash field', '1');
     });
 
+    it('gather steady writes into few batches', async () => {
+      await regions.sync();
+      let records = 0;
+      const batches = new Set<number>();
+      omit(b, () => {
+        records += 1;
+        batches.add(regions.time.nowMs);
+        return false;
+      });
+      for (let at = 0; at < 100; at += 1) {
+        await on(b, `SET key${at} 1`);
+        await wait(10);
+      }
+      await wait(100);
+      expect(records).to.equal(100);
+      expect(batches.size).to.be.within(15, 25);
+    });
+
+    it('need no further transaction after the deletion of a hash with numbers', async () => {
+      await on(a, 'HSET job attempts 1 name mail');
+      await regions.sync();
+      await on(a, 'DEL job');
+      const elections = await regions.total('slot_elections');
+      await wait(3000);
+      await everywhere('EXISTS job', 0);
+      expect(await regions.total('slot_elections')).to.equal(elections);
+    });
+
     it('keep only the increments that a removal has not seen', async () => {
       await on(a, 'INCRBY string 10', 'HSET hash n 10 other x', 'HSET deleted n 10');
       await apart(async () => {

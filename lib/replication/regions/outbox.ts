@@ -30,8 +30,13 @@ interface Draft extends Omit<OutboxBatch, 'body'> {
   bytes: number;
 }
 
-/** A batch costs each receiving node a message and a log append, however small it is. */
-const gatherMs = 20;
+/**
+ * A batch costs each receiving node a message and a log append, however small it is. Only full batches
+ * therefore follow each other more closely than this.
+ */
+const minIntervalMs = 60;
+/** Lets the client's reply go first, and its next writes join the batch. */
+const minDelayMs = 5;
 export const targetBatchRecords = 500;
 export const targetBatchBytes: number = 256 * 1024;
 /** A transaction is split once its batch exceeds the target by this factor. */
@@ -44,6 +49,7 @@ export class Outbox {
   /** Closed drafts that wait for their metadata, oldest first. */
   readonly #closed: Draft[] = [];
   #timer: Timer | undefined;
+  #closedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(deps: QuorumReadDeps, listener: OutboxListener) {
     this.#deps = deps;
@@ -72,7 +78,9 @@ export class Outbox {
     const draft = this.#open;
     this.#timer?.cancel();
     this.#open = undefined;
-    if (draft !== undefined && this.#closed.push(draft) === 1) void this.#encodeClosed();
+    if (draft === undefined) return;
+    this.#closedAtMs = this.#deps.system.clock.monotonicMs();
+    if (this.#closed.push(draft) === 1) void this.#encodeClosed();
   }
 
   #isFull(factor: number): boolean {
@@ -83,12 +91,14 @@ export class Outbox {
 
   #createDraft(): Draft {
     const { clock, timers } = this.#deps.system;
-    this.#timer = timers.after(gatherMs, () => this.close());
+    const monotonicMs = clock.monotonicMs();
+    const delayMs = Math.max(minDelayMs, this.#closedAtMs + minIntervalMs - monotonicMs);
+    this.#timer = timers.after(delayMs, () => this.close());
     return {
       records: new Map(),
       bytes: 0,
       wallMs: clock.wallMs(),
-      monotonicMs: clock.monotonicMs(),
+      monotonicMs,
     };
   }
 

@@ -67,6 +67,11 @@ interface StoredRow {
 const checkPeriodMs = 200;
 /** Finds what no gap accounts for, such as an uncertain write or the data of a third region. */
 const passPeriodMs = 60_000;
+/**
+ * A large collection that is being written differs in every pass, and is read whole. After a long pass,
+ * the next periodic one therefore waits this many times as long.
+ */
+const pauseFactor = 10;
 /** The pause after a pass that failed, or while new gaps keep appearing. */
 const retryPauseMs = 2000;
 const slotsPerRequest = 2048;
@@ -78,6 +83,7 @@ export class RegionRepair {
   readonly #worker: Worker;
   readonly #inFlight = new Set<Promise<void>>();
   #endedAtMs = Number.NEGATIVE_INFINITY;
+  #pauseMs = passPeriodMs;
   #failure: string | undefined;
   /** The first result of `neededFromMs` since the last pass. */
   #firstNeededFromMs: number | undefined;
@@ -100,7 +106,7 @@ export class RegionRepair {
     if (!this.#remote.isUp || !trees.complete || mayHaveStaleDisk()) return false;
     const idleMs = system.clock.monotonicMs() - this.#endedAtMs;
     const fromMs = neededFromMs(this.#remote);
-    if (fromMs === undefined || this.#remote.repairedAtMs >= fromMs) return idleMs >= passPeriodMs;
+    if (fromMs === undefined || this.#remote.repairedAtMs >= fromMs) return idleMs >= this.#pauseMs;
     if (system.clock.wallMs() >= fromMs)
       return this.#failure === undefined || idleMs >= retryPauseMs;
     // While gaps keep appearing, a pass closes none of them but still delivers what they left out.
@@ -112,6 +118,7 @@ export class RegionRepair {
     const { clock } = this.#deps.system;
     const remote = this.#remote;
     const startedAtMs = clock.wallMs();
+    const sinceMs = clock.monotonicMs();
     const slots = this.#ownedSlots();
     this.#failure = undefined;
     this.#firstNeededFromMs = undefined;
@@ -123,6 +130,8 @@ export class RegionRepair {
     await Promise.all(this.#inFlight);
     remote.repairSlots = 0;
     this.#endedAtMs = clock.monotonicMs();
+    const tookMs = this.#failure === undefined ? this.#endedAtMs - sinceMs : 0;
+    this.#pauseMs = Math.max(passPeriodMs, pauseFactor * tookMs);
     if (this.#failure === undefined) remote.repairedAtMs = startedAtMs;
     else this.#worker.reportFailure(this.#failure);
   }
