@@ -29,7 +29,7 @@ import { simulateMultiKey } from './multi-key.ts';
 import { simulateOverwrites } from './overwrites.ts';
 import { createPlan } from './plan.ts';
 import { simulateQueues } from './queues.ts';
-import { simulateRegions } from './regions.ts';
+import { briefPlan, simulateRegions } from './regions.ts';
 import { simulateRenewals } from './renewals.ts';
 import { simulateRestarts } from './restarts.ts';
 import { changesRing } from './ring-changes.ts';
@@ -69,6 +69,7 @@ const workloads = {
   overwrites: simulateOverwrites,
   queues: simulateQueues,
   regions: simulateRegions,
+  'regions-brief': (seed: number) => simulateRegions(seed, briefPlan),
   sentinels: simulateSentinels,
   renewals: simulateRenewals,
   restarts: simulateRestarts,

@@ -30,6 +30,8 @@ const types = {
   zset: { add: 'ZADD @ 1 #', remove: 'ZREM @ #', read: 'ZRANGE @ 0 -1' },
   list: { add: 'RPUSH @ #', remove: 'LREM @ 0 #', read: 'LRANGE @ 0 -1' },
 } as const;
+/** A hash has no pop. */
+const pops: Readonly<Record<string, string>> = { set: 'SPOP @', zset: 'ZPOPMIN @', list: 'LPOP @' };
 type TypeName = keyof typeof types;
 const typeNames = Object.keys(types) as TypeName[];
 const counters = {
@@ -99,6 +101,11 @@ export class RegionClients {
       () => add(key),
       () => this.#remove(key, write, send, run),
       () => (random.chance(0.3) ? this.#drain(key, write, run) : add(key)),
+      () => (random.chance(0.5) && typeOf(key) in pops ? this.#pop(key, write, run) : add(key)),
+      () => {
+        const deleted = `${typeOf(key)}:deleted`;
+        return random.chance(0.3) ? this.#delete(deleted, write, send, run) : add(deleted);
+      },
       () => {
         const expiring = `hash:expiring:${region}:${Math.floor(this.#nowMs() / 3000)}`;
         if (this.#expiring.get(expiring)?.outcome === 'acknowledged') return add(expiring);
@@ -161,11 +168,38 @@ export class RegionClients {
 
   /** Must remove only the items that the transaction has returned. */
   async #drain(key: string, write: Write, run: Send): Promise<void> {
-    const reply = await run('MULTI', fill(types[typeOf(key)].read, key), `DEL ${key}`, 'EXEC');
+    const [read, renamed] = [types[typeOf(key)].read, `{${key}}${this.#next++}`];
+    const commands = this.#random.chance(0.5)
+      ? [fill(read, key), `DEL ${key}`]
+      : [`RENAME ${key} ${renamed}`, fill(read, renamed), `DEL ${renamed}`];
+    const reply = await run('MULTI', ...commands, 'EXEC');
+    if (`${reply}`.startsWith('-ERR no such key')) return;
+    this.#recordRemoval(key, write, () => (reply as string[][]).at(-2) ?? []);
+  }
+
+  async #pop(key: string, write: Write, run: Send): Promise<void> {
+    const reply = await run(fill(pops[typeOf(key)] ?? '', key));
+    this.#recordRemoval(key, write, () => [reply].flat().map(String));
+  }
+
+  /** An uncertain removal may have taken any item of the key. */
+  #recordRemoval(key: string, write: Write, getTaken: () => readonly string[]): void {
     if (write.outcome === 'refused') return;
-    const taken = write.outcome === 'acknowledged' ? (reply as string[][])[0] : undefined;
+    const taken = write.outcome === 'acknowledged' ? getTaken() : undefined;
     for (const [name, item] of this.#items)
       if (taken?.includes(name) ?? item.key === key) item.removals.push(write);
+  }
+
+  /** A plain DEL must remove the items that were read before it, and may remove any that precede it. */
+  async #delete(key: string, write: Write, send: Send, run: Send): Promise<void> {
+    const present = await send(fill(types[typeOf(key)].read, key));
+    if (!Array.isArray(present)) return;
+    // Another client has deleted the key first, perhaps without an acknowledgement.
+    if ((await run(`DEL ${key}`)) === 0) write.outcome = 'uncertain';
+    if (write.outcome === 'refused') return;
+    const possibly: Write = { ...write, outcome: 'uncertain' };
+    for (const [name, item] of this.#items)
+      if (item.key === key) item.removals.push(present.includes(name) ? write : possibly);
   }
 
   /** Returns the number of entries. One whose reply is lost stays pending. */

@@ -10,13 +10,43 @@ import { randomStream, type SeededRandom } from './seeded-random.ts';
 import { regionGraceMs, regionNames, SimRegions } from './sim-regions.ts';
 import type { SimOutcome } from './simulate.ts';
 
-const loadMs = 14_000;
+interface RegionPlan {
+  /** The choices for the number of members of a region. */
+  readonly sizes: readonly number[];
+  readonly loadMs: number;
+  /** The longest pauses between the commands of a client, and between faults. */
+  readonly clientPauseMs: number;
+  readonly faultPauseMs: number;
+  readonly faultDurationsMs: readonly number[];
+  /** Waiting for the reaper takes most of the time of a run. */
+  readonly checksReaping: boolean;
+}
+
+const fullPlan: RegionPlan = {
+  sizes: [1, 2, 3, 3, 3, 3, 4, 5],
+  loadMs: 14_000,
+  clientPauseMs: 200,
+  faultPauseMs: 3000,
+  faultDurationsMs: [100, 700, 2500, 8000],
+  checksReaping: true,
+};
+export const briefPlan: RegionPlan = {
+  sizes: [1, 1, 1, 2, 3],
+  loadMs: 2000,
+  clientPauseMs: 140,
+  faultPauseMs: 800,
+  faultDurationsMs: [100, 300, 700, 2500],
+  checksReaping: false,
+};
 const clientsPerRegion = 2;
 /** A reply that takes longer has been lost with its node. */
 const replyTimeoutMs = 6000;
 
-export async function simulateRegions(seed: number): Promise<SimOutcome> {
-  const run = new RegionRun(seed);
+export async function simulateRegions(
+  seed: number,
+  plan: RegionPlan = fullPlan,
+): Promise<SimOutcome> {
+  const run = new RegionRun(seed, plan);
   const { time, trace } = run.regions.at(0);
   try {
     await run.complete();
@@ -33,6 +63,7 @@ class RegionRun {
   readonly regions: SimRegions;
   readonly failures: string[] = [];
   readonly counts = new Map<string, number>();
+  readonly #plan: RegionPlan;
   readonly #random: SeededRandom;
   readonly #clients: RegionClients;
   /** The regions whose own nodes or links have had a fault. */
@@ -40,16 +71,15 @@ class RegionRun {
   #survivors: readonly number[];
   #isLoading = true;
 
-  constructor(seed: number) {
+  constructor(seed: number, plan: RegionPlan) {
     const random = randomStream(seed, 'regions');
-    const sizes = Array.from({ length: 2 + (seed % 2) }, () =>
-      random.pick([1, 2, 3, 3, 3, 3, 4, 5]),
-    );
+    const sizes = Array.from({ length: 2 + (seed % 2) }, () => random.pick(plan.sizes));
     this.regions = new SimRegions(seed, {
       sizes,
       distanceMs: random.pick([5, 40, 40, 120]),
       directives: { 'region-backlog-bytes': random.pick(['256mb', '256mb', '4kb']) },
     });
+    this.#plan = plan;
     this.#random = random;
     this.#clients = new RegionClients(randomStream(seed, 'clients'), () => this.regions.time.nowMs);
     this.#survivors = [...sizes.keys()];
@@ -76,7 +106,7 @@ class RegionRun {
     await time.run(Promise.all(loops));
     for (const region of this.#survivors) await regions.at(region).startAll();
     await this.#checkConvergence();
-    if (this.failures.length === 0) await this.#checkReaping();
+    if (this.failures.length === 0 && this.#plan.checksReaping) await this.#checkReaping();
   }
 
   #sleep(ms: number): Deferred<void> {
@@ -117,12 +147,13 @@ class RegionRun {
   async #runClient(region: number): Promise<void> {
     const ring = this.regions.at(region);
     while (this.#isLoading) {
-      await this.#sleep(this.#random.between(10, 200));
+      await this.#sleep(this.#random.between(10, this.#plan.clientPauseMs));
       const connection = this.#connect(region, this.#random.pick(ring.present));
       const send: Send = async (...commands) => {
         const reply = await connection(...commands);
         const hasFailed =
-          reply === undefined || /^-(?!DOWN|.*LOADING|.*region is receiving)/.test(`${reply}`);
+          reply === undefined ||
+          /^-(?!DOWN|ERR no such key|.*LOADING|.*region is receiving)/.test(`${reply}`);
         if (hasFailed && !this.#faulty.has(region))
           this.failures.push(`R6: ${commands} failed in an intact region: ${reply}`);
         return reply;
@@ -154,11 +185,12 @@ class RegionRun {
   }
 
   async #injectFaults(): Promise<void> {
+    const { faultDurationsMs, faultPauseMs, loadMs } = this.#plan;
     const endMs = this.regions.time.nowMs + loadMs;
     while (this.regions.time.nowMs < endMs) {
-      await this.#sleep(this.#random.between(200, 3000));
+      await this.#sleep(this.#random.between(200, faultPauseMs));
       const undo = await this.#startFault();
-      await this.#sleep(this.#random.pick([100, 700, 2500, 8000]));
+      await this.#sleep(this.#random.pick(faultDurationsMs));
       await undo();
     }
   }
@@ -224,6 +256,7 @@ class RegionRun {
   /** R7 and R8: only writes younger than the reported lag may be lost. */
   async #destroy(region: number): Promise<void> {
     const { regions } = this;
+    for (const ring of regions.rings) await ring.untilAllConnected();
     await regions.untilStreaming();
     const survivors = this.#survivors.filter((one) => one !== region);
     const heals = survivors

@@ -26,6 +26,7 @@
  *                    cross-group: transactions on keys with no common owner (cross-group.ts)
  *                    long-work: a node is silent during announced work (long-work.ts)
  *                    regions: two or three linked rings, with failing links and nodes (regions.ts)
+ *                    regions-brief: the same with smaller rings, less time and no reaping
  *                    restarts: rolling restarts paced by the health verdict (restarts.ts)
  *                    startups: client latency while a node starts (startups.ts)
  *                    renewals, users: peer secrets and ring-wide users (renewals.ts, users.ts)
