@@ -15,12 +15,13 @@ export class RegionProcesses {
   readonly #seeds: string[] = [];
 
   /** Starts region `r1`, `r2` and so on, and waits until it serves clients. */
-  async add({ nodes, directives = [] }: RingOptions): Promise<RingProcess> {
+  async add(options: RingOptions): Promise<RingProcess> {
+    const { nodes, directives = [] } = options;
     const first = await reservePorts(nodes);
     const seeds = this.#seeds.length === 0 ? [] : ['--region-seeds', this.#seeds.join()];
     const own = ['--region', `r${this.rings.length + 1}`, '--region-announce-host', proxyHost];
     const ring = await RingProcess.start({
-      nodes,
+      ...options,
       directives: [...own, ...seeds, ...directives],
       nodeDirectives: (index) => ['--region-port', `${first + index}`],
       prepare: ({ host }, index) =>

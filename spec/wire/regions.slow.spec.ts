@@ -83,19 +83,47 @@ describeIfInstalled('openssl', 'two regions of processes', () => {
     await expectAllWrites(east, west);
   });
 
-  it('converge after a crash of the region that alone has some writes', async () => {
-    regions.set({ isCut: true });
-    await writeTwice(east, west);
-    await east.killAll('SIGKILL');
-    await writeTwice(west);
-    regions.set(link);
-    await east.restartAllWithoutSeeds();
+  for (const [at, name] of ['first', 'second'].entries()) {
+    it(`converge after a crash of the ${name} region, which alone has some writes`, async () => {
+      const [crashed, survivor] = at === 0 ? [east, west] : [west, east];
+      regions.set({ isCut: true });
+      await writeTwice(east, west);
+      await crashed.killAll('SIGKILL');
+      await writeTwice(survivor);
+      regions.set(link);
+      await crashed.restartAllWithoutSeeds();
+      await regions.sync();
+      await expectAllWrites(east, west);
+    });
+  }
+
+  it('lose only the writes of a destroyed region that are younger than its lag', async () => {
+    const { client } = east.node(0);
+    const acknowledgedAtMs: number[] = [];
+    const mark = async (count: number) => {
+      for (let left = count; left > 0; left -= 1) {
+        await west.node(left % 3).client.set(`mark:${acknowledgedAtMs.length}`, 1);
+        acknowledgedAtMs.push(Date.now());
+      }
+    };
+    await mark(50);
     await regions.sync();
-    await expectAllWrites(east, west);
+    await mark(200);
+    regions.set({ isCut: true });
+    await mark(50);
+    await west.killAll('SIGKILL');
+    const askedAtMs = Date.now();
+    const status = (await client.call('DYN.REGION', 'STATUS')) as unknown[];
+    const fields = status.flat(2);
+    const reportedUpToMs = askedAtMs - Number(fields[fields.indexOf('lag-ms') + 1]);
+    const marks = await client.mget(acknowledgedAtMs.map((_, at) => `mark:${at}`));
+    const firstLost = marks.indexOf(null);
+    expect(firstLost).to.be.within(50, 250);
+    expect(acknowledgedAtMs[firstLost]).to.be.at.least(reportedUpToMs);
   });
 
-  it('keep the delivered writes of a destroyed region, and flush again once it is removed', async () => {
-    await west.killAll('SIGKILL');
+  it('flush again once the destroyed region is removed', async () => {
+    regions.set(link);
     const { client } = east.node(0);
     await until('r2 is unreachable', async () =>
       /^r2 +unreachable /m.test((await tool('region', 'status')).stdout),
