@@ -7,6 +7,7 @@
 
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 import { fillSource } from '../spec/support/import-source.ts';
 import { RequestStream } from '../spec/support/open-loop-load.ts';
@@ -14,7 +15,7 @@ import { RegionProcesses } from '../spec/support/region-processes.ts';
 import { RingProcess } from '../spec/support/ring-process.ts';
 import { parseOptions } from '../spec/support/script-options.ts';
 import { createTempDirectory, RealRedis } from '../spec/support/server-process.ts';
-import { openBullMq } from './job-queues.ts';
+import { type JobQueue, openBullMq } from './job-queues.ts';
 import { parsePositive } from './options.ts';
 import { cpuMicros, waitUntilIdle } from './processes.ts';
 import { formatNumber, median, printRow } from './table.ts';
@@ -28,8 +29,11 @@ const { values } = parseOptions(import.meta.url, {
 const seconds = parsePositive('seconds', values.seconds);
 const rate = parsePositive('rate', values.rate);
 const keys = parsePositive('keys', values.keys);
-const rounds = 5;
-const jobsPerNode = 700;
+const rounds = 7;
+const jobsPerNode = 400;
+const warmUpJobsPerNode = 1500;
+const settleMs = 1200;
+const backlogLifetimeMs = 20_000;
 const warmUpCommands = 50_000;
 const syncTimeoutMs = 600_000;
 
@@ -67,7 +71,7 @@ async function measureP99(ring: RingProcess): Promise<readonly number[]> {
     await send(ring, index);
     samples[index % senders.length]?.push(performance.now() - startMs);
   });
-  await new Promise((resolve) => setTimeout(resolve, 1000 * seconds));
+  await delay(1000 * seconds);
   await stream.stop();
   return samples.map((times) => quantile(times, 0.99));
 }
@@ -109,26 +113,40 @@ async function latency(regions: RegionProcesses, unlinked: RingProcess): Promise
   await measureVisibility(first, second);
 }
 
+/** Returns the CPU time of each ring for one job, including the work that it leaves behind. */
+async function measureJobs(queue: JobQueue, rings: readonly RingProcess[]): Promise<number[]> {
+  const before = rings.map((ring) => cpuMicros(pidsOf(ring)));
+  await queue.run(jobsPerNode);
+  await delay(settleMs);
+  return rings.map((ring, at) => (cpuMicros(pidsOf(ring)) - (before[at] ?? 0)) / (3 * jobsPerNode));
+}
+
+/** Alternates between the rings, like `latency`. */
 async function jobs(regions: RegionProcesses, unlinked: RingProcess): Promise<void> {
-  printRow(['BullMQ', 'CPU us/job', 'other region', 'jobs/s']);
-  for (const [name, ring, ...others] of [
-    ['unlinked', unlinked],
-    ['linked', ...(regions.rings as [RingProcess, RingProcess])],
-  ] as const) {
-    const queue = await openBullMq(ring.nodes.map(({ host, port }) => ({ host, port })));
-    await queue.run(2 * jobsPerNode);
-    await waitUntilIdle(pidsOf(ring, ...others));
-    const usage = () => [cpuMicros(pidsOf(ring)), cpuMicros(pidsOf(...others))];
-    const [startMs, before] = [performance.now(), usage()];
-    await queue.run(jobsPerNode);
-    const perSecond = (3000 * jobsPerNode) / (performance.now() - startMs);
-    const micros = usage().map((now, at) => (now - (before[at] ?? 0)) / (3 * jobsPerNode));
-    printRow([name, ...[...micros, perSecond].map((value) => formatNumber(value, 0))]);
-    await queue.close();
+  const open = async ({ nodes }: RingProcess): Promise<JobQueue> => {
+    const queue = await openBullMq(nodes.map(({ host, port }) => ({ host, port })));
+    await queue.run(warmUpJobsPerNode);
+    return queue;
+  };
+  const [plain, linked] = [await open(unlinked), await open(regions.rings[0] as RingProcess)];
+  await waitUntilIdle(pidsOf(unlinked, ...regions.rings));
+  const results: (readonly number[])[] = [];
+  for (let round = 0; round < rounds; round += 1)
+    results.push([
+      ...(await measureJobs(plain, [unlinked])),
+      ...(await measureJobs(linked, regions.rings)),
+    ]);
+  await Promise.all([plain.close(), linked.close()]);
+  printRow(['BullMQ', 'CPU us/job', 'ratio']);
+  for (const [at, name] of ['unlinked', 'own region', 'other region'].entries()) {
+    const micros = median(results.map((run) => run[at] ?? 0));
+    const ratio = median(results.map((run) => (run[at] ?? 0) / (run[0] ?? 0)));
+    printRow([name, formatNumber(micros, 0), formatNumber(ratio, 2)]);
   }
 }
 
-async function fill(): Promise<void> {
+/** Returns the path of a dump with keys of all types. */
+async function createDump(): Promise<string> {
   const dir = createTempDirectory();
   const server = await RealRedis.start('--dir', dir);
   const source = new Redis(server.port, '127.0.0.1');
@@ -136,20 +154,40 @@ async function fill(): Promise<void> {
   await source.save();
   source.disconnect();
   await server.remove();
-  const regions = new RegionProcesses();
-  regions.set(up);
-  const time = async (name: string, work: () => Promise<unknown>): Promise<void> => {
-    const startMs = performance.now();
-    await work();
-    console.log(`${name}: ${formatNumber((performance.now() - startMs) / 1000, 1)} s`);
-  };
-  try {
-    const first = (await regions.add({ nodes: 3 })).node(0);
-    copyFileSync(join(dir, 'dump.rdb'), join(first.dir, 'dump.rdb'));
-    await time(`import of ${keys} keys`, () => first.client.call('DYN.LOAD'));
-    await time('start and fill of a new region', () => regions.add({ nodes: 3 }));
-  } finally {
-    await regions.remove();
+  return join(dir, 'dump.rdb');
+}
+
+async function printDuration(name: string, work: () => Promise<unknown>): Promise<void> {
+  const startMs = performance.now();
+  await work();
+  console.log(`${name}: ${formatNumber((performance.now() - startMs) / 1000, 1)} s`);
+}
+
+/** The second region is either created after the import, or down during it. */
+async function fill(): Promise<void> {
+  const dump = await createDump();
+  for (const isReturning of [false, true]) {
+    const regions = new RegionProcesses();
+    regions.set(up);
+    try {
+      const first = (await regions.add({ nodes: 3 })).node(0);
+      const absent = isReturning ? await regions.add({ nodes: 3 }) : undefined;
+      await absent?.killAll('SIGKILL');
+      copyFileSync(dump, join(first.dir, 'dump.rdb'));
+      await printDuration(`import of ${keys} keys`, () => first.client.call('DYN.LOAD'));
+      if (absent === undefined) {
+        await printDuration('start and fill of a new region', () => regions.add({ nodes: 3 }));
+        continue;
+      }
+      // The backlog expires meanwhile, so that only a repair can deliver the keys.
+      await delay(backlogLifetimeMs);
+      await printDuration('start and repair of a returning region', async () => {
+        await absent.restartAllWithoutSeeds();
+        await regions.sync(syncTimeoutMs);
+      });
+    } finally {
+      await regions.remove();
+    }
   }
 }
 
