@@ -158,8 +158,7 @@ export function decodeCommits(
       const at = reader.skip(recordBytes);
       if (isWanted?.(slotOfKey(body, keyAt)) === false) continue;
       const recordKey = validateRecordKey(reader, pooledCopy(body, keyAt, keyAt + keyBytes));
-      const previous = records.at(-1);
-      if (previous !== undefined) shareParentKey(recordKey, previous.recordKey);
+      if (recordKey.isElement) shareRecentParentKey(recordKey, records);
       const record = new CommittedRecord(flushTimestamp, recordKey, body, at, at + recordBytes);
       records = appendItem(records, record);
     }
@@ -169,4 +168,14 @@ export function decodeCommits(
     transactions.push({ layout, leaseId, pop, reportsUnseen, isSynced, records });
   }
   return transactions;
+}
+
+/** A script that moves jobs alternates between a few collections. */
+const recentRecords = 8;
+
+/** Each element would otherwise keep its own key of the collection until the commit has ended. */
+function shareRecentParentKey(element: RecordKey, records: readonly CommittedRecord[]): void {
+  const first = Math.max(0, records.length - recentRecords);
+  for (let at = records.length - 1; at >= first && element.meta === undefined; at -= 1)
+    shareParentKey(element, (records[at] as CommittedRecord).recordKey);
 }

@@ -13,6 +13,7 @@ import {
   decodeCommits,
   encodeCommit,
 } from '../../../lib/replication/replicator/commit-messages.ts';
+import { elementRecordKey, parentRecordKey } from '../../../lib/storage/records/record-key.ts';
 import { anyRecord, anyTimestamp, anyVector } from '../../model/causal/arbitraries.ts';
 import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
 import { encodeForwardedRequests, increment, rowOf, setTo } from './pipeline-harness.ts';
@@ -166,6 +167,20 @@ describe('commit messages', () => {
         expect(plain(found)).to.deep.equal(plain(commits.map(({ decoded }) => decoded)));
       }),
     );
+  });
+
+  it('give interleaved elements one key for each collection', () => {
+    const metas = ['delayed', 'wait'].map((name) => recordKeyOf(name));
+    const rows = ['1', '2', '3'].flatMap((name) =>
+      metas.map((meta) => ({
+        recordKey: elementRecordKey(meta, 'set', name),
+        bytes: Buffer.of(0),
+      })),
+    );
+    const header = { layout: 1, leaseId: 0, pop: undefined, reportsUnseen: false };
+    const [commit] = decodeCommits(encodeCommit(header, rows, { of: () => 0 }));
+    const parents = new Set(commit?.records.map(({ recordKey }) => parentRecordKey(recordKey)));
+    expect([...parents].map(({ id }) => id)).to.deep.equal(metas.map(({ id }) => id));
   });
 
   it('never yield part of a truncated transaction', () => {
