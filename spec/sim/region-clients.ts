@@ -32,6 +32,8 @@ const types = {
 } as const;
 /** A hash has no pop. */
 const pops: Readonly<Record<string, string>> = { set: 'SPOP @', zset: 'ZPOPMIN @', list: 'LPOP @' };
+/** docs/developing/queues.md states this limit. */
+const popConfirmationMs = 12;
 type TypeName = keyof typeof types;
 const typeNames = Object.keys(types) as TypeName[];
 const counters = {
@@ -72,6 +74,7 @@ export class RegionClients {
   readonly #delivered = new Set<string>();
   /** The marks that each region has yet to show. */
   readonly #marks: (Write & { readonly key: string; readonly shownBy: Set<number> })[] = [];
+  readonly #pops: Write[] = [];
   #next = 0;
 
   constructor(random: SeededRandom, nowMs: () => number) {
@@ -180,6 +183,15 @@ export class RegionClients {
   async #pop(key: string, write: Write, run: Send): Promise<void> {
     const reply = await run(fill(pops[typeOf(key)] ?? '', key));
     this.#recordRemoval(key, write, () => [reply].flat().map(String));
+    this.#pops.push(write);
+  }
+
+  /** A node that fails before it has confirmed the delivery of a pop lets the owners requeue it. */
+  onNodeFailure(region: number): void {
+    for (const pop of this.#pops) {
+      const isRecent = pop.region === region && pop.atMs >= this.#nowMs() - popConfirmationMs;
+      if (isRecent && pop.outcome === 'acknowledged') pop.outcome = 'uncertain';
+    }
   }
 
   /** An uncertain removal may have taken any item of the key. */

@@ -230,6 +230,7 @@ class RegionRun {
     }
     if (!ring.machines.every(({ isUp, paused }) => isUp && !paused)) return () => {};
     this.#faulty.add(region);
+    this.#clients.onNodeFailure(region);
     if (kind === 'pause') {
       ring.pause(node);
       return () => ring.resume(node);
