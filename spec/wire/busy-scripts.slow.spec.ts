@@ -2,11 +2,15 @@
 
 import { expect } from 'chai';
 import { Redis } from 'ioredis';
-import { until, useRing } from '../support/ring-process.ts';
+import { patient, until, useRing } from '../support/ring-process.ts';
 
 for (const nodes of [1, 3]) {
   describe(`a long script on ${nodes === 1 ? 'a single node' : 'three nodes'}`, () => {
-    const ring = useRing({ nodes, directives: ['--busy-reply-threshold', '20'] });
+    const threshold = ['--busy-reply-threshold', '20'];
+    // A busy machine must not make a node look failed, which is not the subject of most tests here.
+    const patientRing = useRing({ nodes, directives: [...threshold, ...patient] });
+    const defaultRing = useRing({ nodes, directives: threshold });
+    let ring = patientRing;
     const clients: Redis[] = [];
     const connect = (at: number): Redis => {
       const options = { enableReadyCheck: false, disableClientInfo: true, retryStrategy: null };
@@ -19,6 +23,7 @@ for (const nodes of [1, 3]) {
 
     afterEach(() => {
       for (const client of clients.splice(0)) client.disconnect();
+      ring = patientRing;
     });
 
     /** Returns a new connection to the node that has become busy. */
@@ -91,6 +96,7 @@ for (const nodes of [1, 3]) {
     });
 
     it('outlasts the request timeout without being taken for failed', async () => {
+      ring = defaultRing;
       const source = `
         local function now() local time = redis.call('time') return time[1] + time[2] / 1e6 end
         local start = now()

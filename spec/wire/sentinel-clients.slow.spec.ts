@@ -178,7 +178,9 @@ describeIfInstalled('python3-redis', 'Sentinel clients of a ring', () => {
     await leaver.client.call('DYN.RING', 'LEAVE', leaver.name);
     await ring.waitForRemoval(leaver);
     await allKeepWriting();
-    expect(await leaver.client.info('clients')).to.include('connected_clients:1\r');
+    await until('all writers have left', async () =>
+      (await leaver.client.info('clients')).includes('connected_clients:1\r'),
+    );
     await expectNoLostWrites((index + 1) % nodes);
   });
 
