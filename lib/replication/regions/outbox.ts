@@ -35,7 +35,7 @@ interface Draft extends Omit<OutboxBatch, 'body'> {
  * therefore follow each other more closely than this.
  */
 const minIntervalMs = 60;
-/** Lets the client's reply go first, and its next writes join the batch. */
+/** Minimum time that a partial batch stays open, so that a burst of writes shares it. */
 const minDelayMs = 5;
 export const targetBatchRecords = 500;
 export const targetBatchBytes: number = 256 * 1024;

@@ -170,10 +170,10 @@ export function decodeCommits(
   return transactions;
 }
 
-/** A script that moves jobs alternates between a few collections. */
+/** How many preceding records to search. Transactions often interleave writes to a few collections. */
 const recentRecords = 8;
 
-/** Each element would otherwise keep its own key of the collection until the commit has ended. */
+/** Reuses the parent key of a recent record in the same collection, to avoid allocating one per element. */
 function shareRecentParentKey(element: RecordKey, records: readonly CommittedRecord[]): void {
   const first = Math.max(0, records.length - recentRecords);
   for (let at = records.length - 1; at >= first && element.meta === undefined; at -= 1)
