@@ -267,6 +267,7 @@ export class FakeNode {
           flush: noop,
           functionsChanged: noop,
           find: async () => undefined,
+          kill: async () => 'not-busy',
         },
         ring: () => this.ring,
         report: failRingChange,

@@ -2,15 +2,11 @@
 
 import { expect } from 'chai';
 import { Redis } from 'ioredis';
-import { patient, until, useRing } from '../support/ring-process.ts';
+import { until, useRing } from '../support/ring-process.ts';
 
 for (const nodes of [1, 3]) {
   describe(`a long script on ${nodes === 1 ? 'a single node' : 'three nodes'}`, () => {
-    const threshold = ['--busy-reply-threshold', '20'];
-    // A busy machine must not make a node look failed, which is not the subject of most tests here.
-    const patientRing = useRing({ nodes, directives: [...threshold, ...patient] });
-    const defaultRing = useRing({ nodes, directives: threshold });
-    let ring = patientRing;
+    const ring = useRing({ nodes, directives: ['--busy-reply-threshold', '20'] });
     const clients: Redis[] = [];
     const connect = (at: number): Redis => {
       const options = { enableReadyCheck: false, disableClientInfo: true, retryStrategy: null };
@@ -23,7 +19,6 @@ for (const nodes of [1, 3]) {
 
     afterEach(() => {
       for (const client of clients.splice(0)) client.disconnect();
-      ring = patientRing;
     });
 
     /** Returns a new connection to the node that has become busy. */
@@ -57,6 +52,25 @@ for (const nodes of [1, 3]) {
         expect(await reply).to.match(/^ERR Script killed by user/);
         expect(await send(other, 'PING')).to.equal('PONG');
         expect(await send(other, 'SCRIPT', 'KILL')).to.match(/^NOTBUSY/);
+      });
+    }
+
+    if (nodes > 1) {
+      it('is killed on a member that is marked down', async () => {
+        const reply = send(connect(0), 'EVAL', 'while true do end', 0);
+        await busyClient();
+        await ring().node(0).kill('SIGSTOP');
+        try {
+          await until('the member is marked down', async () => {
+            const members = await ring().node(1).members();
+            return members.some(({ state }) => state === 'down');
+          });
+          expect(await send(connect(1), 'SCRIPT', 'KILL')).to.match(/^UNCERTAIN a member/);
+        } finally {
+          await ring().node(0).kill('SIGCONT');
+        }
+        expect(await reply).to.match(/^ERR Script killed by user/);
+        await ring().waitUntilAllUp();
       });
     }
 
@@ -96,7 +110,6 @@ for (const nodes of [1, 3]) {
     });
 
     it('outlasts the request timeout without being taken for failed', async () => {
-      ring = defaultRing;
       const source = `
         local function now() local time = redis.call('time') return time[1] + time[2] / 1e6 end
         local start = now()

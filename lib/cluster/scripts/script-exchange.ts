@@ -1,13 +1,22 @@
 /**
  * Distributes scripts across the ring. A script loaded on one node is sent to all members that are
  * up, and to the others when they come up. A node that is asked to run an unknown script fetches it
- * from its peers.
+ * from its peers. A request to kill a script goes to all members, since it may run on any.
  */
 
 import { emptyBytes, ownedCopy } from '../../base/bytes.ts';
 import { type MaybePromise, noop } from '../../base/maybe-promise.ts';
+import { maxBusyMs } from '../transport/busy-periods.ts';
 import { peerKinds } from '../transport/peer-messages.ts';
-import type { PeerId, Transport } from '../transport/transport.ts';
+import { PeerError, type PeerId, type Transport } from '../transport/transport.ts';
+
+export type ScriptKind = 'script' | 'function';
+
+/** Their positions are part of the wire format. If members differ, the earliest outcome counts. */
+const killOutcomes = ['killed', 'other-kind', 'unkillable', 'unknown', 'not-busy'] as const;
+
+/** `unknown` means that a member has not answered. It kills its script if the request still arrives. */
+export type KillOutcome = (typeof killOutcomes)[number];
 
 /** Access to the source text of this node's scripts. */
 export interface ScriptSources {
@@ -40,6 +49,7 @@ export interface KnownScripts {
   readonly scripts: ScriptSources;
   /** The compiled function libraries. */
   readonly functions: FunctionNames;
+  readonly busyScripts: { kill(kind: ScriptKind): KillOutcome };
 }
 
 type Links = Pick<Transport, 'handle' | 'call' | 'isConnected'>;
@@ -58,7 +68,7 @@ export class ScriptExchange {
 
   /** Registers the message handlers. */
   start(known: KnownScripts): void {
-    const { scripts, functions } = known;
+    const { scripts, functions, busyScripts } = known;
     this.#known = known;
     this.#transport.handle(peerKinds.script, ({ body }) => {
       scripts.learn(ownedCopy(body));
@@ -74,6 +84,10 @@ export class ScriptExchange {
     this.#transport.handle(peerKinds.functions, ({ body }) => {
       functions.invalidate(body.length === 0 ? [] : body.toString('latin1').split(' '));
       return emptyBytes;
+    });
+    this.#transport.handle(peerKinds.killScript, ({ body }) => {
+      const outcome = busyScripts.kill(body.toString() === 'function' ? 'function' : 'script');
+      return Buffer.of(killOutcomes.indexOf(outcome));
     });
   }
 
@@ -100,6 +114,32 @@ export class ScriptExchange {
 
   flush(): MaybePromise<void> {
     return this.#broadcast(peerKinds.flushScripts, emptyBytes);
+  }
+
+  /**
+   * Kills the script of another member, and resolves as soon as one has done so. Members that are down
+   * are asked too, because the script itself may keep one from answering.
+   */
+  kill(kind: ScriptKind): Promise<KillOutcome> {
+    return new Promise((resolve, reject) => {
+      const asked = this.#reachable.map(async (peer) => {
+        const outcome = await this.#killOn(peer, kind);
+        if (outcome === 'killed') resolve(outcome);
+        return outcome;
+      });
+      Promise.all(asked).then((outcomes) => {
+        resolve(killOutcomes.find((outcome) => outcomes.includes(outcome)) ?? 'not-busy');
+      }, reject);
+    });
+  }
+
+  #killOn(peer: PeerId, kind: ScriptKind): PromiseLike<KillOutcome> {
+    const waitMs = this.#deps.isUp(peer) ? maxBusyMs : timeoutMs;
+    return this.#transport.call(peer, peerKinds.killScript, Buffer.from(kind), waitMs).then(
+      (reply) => killOutcomes[reply[0] ?? -1] ?? 'unknown',
+      // A member that refuses is starting, or has a release without long scripts.
+      (error) => (error instanceof PeerError && error.code === 'refused' ? 'not-busy' : 'unknown'),
+    );
   }
 
   /** Fetches a script by querying peers one at a time. */

@@ -155,7 +155,10 @@ export interface ClusterDeps {
    */
   forward(peer: string, body: Buffer): MaybePromise<Buffer>;
   /** Shares cached scripts and function changes with other members. */
-  readonly scriptExchange: Pick<ScriptExchange, 'share' | 'find' | 'flush' | 'functionsChanged'>;
+  readonly scriptExchange: Pick<
+    ScriptExchange,
+    'share' | 'find' | 'flush' | 'functionsChanged' | 'kill'
+  >;
   /** Defined only with `acl-ring-wide yes`. */
   readonly ringUsers?: UserUpdater | undefined;
 }

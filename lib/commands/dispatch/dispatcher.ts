@@ -96,8 +96,8 @@ export class Dispatcher implements Dispatch {
   readonly #commands: CommandIndex;
   readonly #canonicalCommands: CommandIndex;
   readonly #pause: ClientPause;
-  readonly #busyScripts: BusyScripts;
   readonly #coverage: SlotCoverageGuard;
+  readonly busyScripts: BusyScripts;
   readonly scripts = new ScriptCache();
   readonly functions: FunctionCache;
   readonly notifier: KeyspaceNotifier;
@@ -119,7 +119,7 @@ export class Dispatcher implements Dispatch {
     this.#canonicalCommands =
       renames.size === 0 ? this.#commands : new CommandIndex(rows, this.statistics);
     this.#pause = new ClientPause(deps.system.timers);
-    this.#busyScripts = new BusyScripts(system.clock);
+    this.busyScripts = new BusyScripts(system.clock);
     this.#coverage = new SlotCoverageGuard({ settings, slotMap: () => cluster.slotMap() });
     this.functions = new FunctionCache(deps.disk.libraryNames);
     this.notifier = new KeyspaceNotifier({
@@ -394,8 +394,8 @@ export class Dispatcher implements Dispatch {
     if (isResp2Subscriber(session) && !whileSubscribed.has(entry.fullName)) {
       return notAllowedWhileSubscribedError(entry.fullName);
     }
-    if (!this.#busyScripts.isEmpty && !entry.row.flags.includes('allow_busy')) {
-      const busy = this.#busyScripts.refusalFor(session);
+    if (!this.busyScripts.isEmpty && !entry.row.flags.includes('allow_busy')) {
+      const busy = this.busyScripts.refusalFor(session);
       if (busy !== undefined) return busy;
     }
     const uncovered = this.#coverage.errorFor(session, entry, args);
@@ -472,7 +472,7 @@ export class Dispatcher implements Dispatch {
       canonicalCommands: this.#canonicalCommands,
       pause: this.#pause,
       scripts: this.scripts,
-      busyScripts: this.#busyScripts,
+      busyScripts: this.busyScripts,
       functions: this.functions,
       notifier: this.notifier,
       diagnostics: this.diagnostics,

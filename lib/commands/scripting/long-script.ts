@@ -11,10 +11,11 @@
 
 import { notLoaded } from '../../base/errors.ts';
 import { sleepFor } from '../../base/runtime/interfaces.ts';
+import type { ScriptKind } from '../../cluster/scripts/script-exchange.ts';
 import type { ResumableRun, ScriptFlag, ScriptReply, ScriptRun } from '../../redis/lua/host.ts';
 import { ScriptMemoryMonitor } from '../../redis/lua/memory-monitor.ts';
 import type { CommandContext } from '../core/command.ts';
-import type { BusyScript, ScriptKind } from '../session/busy-scripts.ts';
+import type { BusyScript } from '../session/busy-scripts.ts';
 import type { Session } from '../session/session.ts';
 import { currentTransaction } from '../transactions/atomic-handler.ts';
 

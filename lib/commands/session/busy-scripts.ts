@@ -4,9 +4,8 @@
  */
 
 import type { Clock } from '../../base/runtime/interfaces.ts';
+import type { KillOutcome, ScriptKind } from '../../cluster/scripts/script-exchange.ts';
 import type { Session } from './session.ts';
-
-export type ScriptKind = 'script' | 'function';
 
 export interface BusyScript {
   readonly kind: ScriptKind;
@@ -15,8 +14,6 @@ export interface BusyScript {
   readonly hasWritten: boolean;
   isKilled: boolean;
 }
-
-export type KillOutcome = 'killed' | 'unkillable' | 'other-kind' | 'not-busy';
 
 export function busyMessage(kind: ScriptKind): string {
   return `BUSY Redis is busy running a script. You can only call ${kind.toUpperCase()} KILL or SHUTDOWN NOSAVE.`;

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { emptyBytes } from '../../../lib/base/bytes.ts';
 import { Deferred, noop } from '../../../lib/base/maybe-promise.ts';
 import { ScriptExchange } from '../../../lib/cluster/scripts/script-exchange.ts';
-import type { PeerRequestHandler } from '../../../lib/cluster/transport/transport.ts';
+import { PeerError, type PeerRequestHandler } from '../../../lib/cluster/transport/transport.ts';
 
 /** A set of members connected by synchronous calls. */
 class Members {
@@ -36,6 +36,7 @@ class Members {
     );
     exchange.start({
       scripts: { sourceOf: () => undefined, loaded: () => [], learn: noop, flush: noop },
+      busyScripts: { kill: () => 'not-busy' },
       functions: {
         names: () => libraries,
         invalidate: (names) => notifications.push(names.join('+')),
@@ -60,5 +61,34 @@ describe('ScriptExchange', () => {
         ['two', ['a+b']],
       ]),
     );
+  });
+
+  describe('killing a script on another member', () => {
+    const [killed, unkillable, notBusy] = [Buffer.of(0), Buffer.of(2), Buffer.of(4)];
+
+    /** A member whose answer is undefined never responds. */
+    function killWith(...answers: (Buffer | PeerError | undefined)[]): Promise<string> {
+      const call = (peer: string) => {
+        const answer = answers[Number(peer)];
+        const response = new Deferred<Buffer>();
+        if (answer instanceof PeerError) response.reject(answer);
+        else if (answer !== undefined) response.resolve(answer);
+        return response;
+      };
+      const members = { others: () => answers.map((_, at) => String(at)), isUp: () => false };
+      const links = { handle: noop, isConnected: () => true, call };
+      return new ScriptExchange(links, members).kill('script');
+    }
+
+    it('does not wait for the others once a member has killed it', async () => {
+      expect(await killWith(undefined, killed)).to.equal('killed');
+    });
+
+    it('reports that no script runs only if every member has said so', async () => {
+      expect(await killWith()).to.equal('not-busy');
+      expect(await killWith(notBusy, new PeerError('refused'))).to.equal('not-busy');
+      expect(await killWith(notBusy, new PeerError('timeout'))).to.equal('unknown');
+      expect(await killWith(new PeerError('lost'), unkillable)).to.equal('unkillable');
+    });
   });
 });
