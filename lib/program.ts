@@ -27,6 +27,7 @@ import { openLog } from './server/launch/log.ts';
 import { notifyServiceManager } from './server/launch/service-manager.ts';
 import type { SignalHandlers } from './server/launch/signals.ts';
 import {
+  paceHeapGrowth,
   tuneCompilerForRing,
   tuneCompilerForSingleNode,
   tuneMemory,
@@ -98,8 +99,15 @@ async function serve(
   }
   let node: LaunchedNode | undefined;
   let pacing: CompilerPacing | undefined;
+  let sampleHeap: (() => void) | undefined;
   if (config.text('seeds') === '') tuneCompilerForSingleNode();
-  else pacing = tuneCompilerForRing(() => node?.countCommands() ?? 0);
+  else {
+    pacing = tuneCompilerForRing(() => node?.countCommands() ?? 0);
+    sampleHeap = paceHeapGrowth(() => ({
+      cacheBytes: config.number('cache-bytes'),
+      isTransferring: node?.isTransferring() ?? false,
+    }));
+  }
   const log = openLog(config, '/dev/stdout');
   if (config.text('logfile') !== '') fileLog = log;
   writePidFile(config, log);
@@ -132,7 +140,10 @@ async function serve(
   const callbacks = {
     shutdown: () => stop('SHUTDOWN'),
     failed: fail,
-    onLongTick: pacing?.onLongTick,
+    onLongTick: (workedMs: number) => {
+      pacing?.onLongTick(workedMs);
+      sampleHeap?.();
+    },
   };
   node = await launch(config, log, callbacks, process.env['REDYNAMO_HEALTH_SOCKET']);
   log.notice('ready to accept connections', { port: node.port, version });

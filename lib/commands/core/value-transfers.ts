@@ -50,6 +50,10 @@ export class ValueTransfers {
     this.#nodeId = nodeId;
   }
 
+  get isEmpty(): boolean {
+    return this.#entries.oldest === undefined;
+  }
+
   formatCursor({ id, position }: TransferCursor): string {
     return `${id}:${position}:${this.#nodeId}`;
   }

@@ -67,6 +67,8 @@ export interface LaunchedNode {
   readonly peerPort: number;
   /** See `Node.countCommands`. */
   countCommands(): number;
+  /** See `Node.isTransferring`. */
+  isTransferring(): boolean;
   /** Shuts the node down gracefully. Idempotent. */
   stop(): Promise<void>;
 }
@@ -209,6 +211,7 @@ export async function launch(
       return peerPort;
     },
     countCommands: () => node?.countCommands() ?? 0,
+    isTransferring: () => node?.isTransferring() ?? false,
     stop,
   };
 }

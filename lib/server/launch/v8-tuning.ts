@@ -1,7 +1,8 @@
 /** Adjusts V8's garbage collector and compiler. These settings affect the whole process. */
 
-import { setFlagsFromString } from 'node:v8';
+import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { CompilerPacing, samplePeriodMs } from './compiler-pacing.ts';
+import { heapGrowthPercent, type MemoryNeeds, standardGrowthPercent } from './heap-pacing.ts';
 
 export function tuneMemory(): void {
   // Few objects survive a scavenge, so parallel scavenging costs more than it saves. Disabling it
@@ -12,9 +13,24 @@ export function tuneMemory(): void {
   setFlagsFromString('--no-allocation-site-pretenuring');
   // On a machine with plenty of memory, V8 lets the heap grow to four times the live data before a
   // full GC. As collections are loaded and evicted, that would far exceed `cache-bytes`.
-  setFlagsFromString('--heap-growing-percent=60');
+  setFlagsFromString(`--heap-growing-percent=${standardGrowthPercent}`);
   // V8's compilation cache would retain 3 KB or more per Lua script long after the script is evicted.
   setFlagsFromString('--no-compilation-cache');
+}
+
+/**
+ * Adapts the growth of the heap to its size. The returned function must be called during long ticks,
+ * in which the heap can outgrow the last sample. Only a ring member reports those.
+ */
+export function paceHeapGrowth(getNeeds: () => MemoryNeeds): () => void {
+  let current = standardGrowthPercent;
+  const sample = (): void => {
+    const percent = heapGrowthPercent(getHeapStatistics().used_heap_size, getNeeds());
+    if (percent !== current) setFlagsFromString(`--heap-growing-percent=${percent}`);
+    current = percent;
+  };
+  setInterval(sample, samplePeriodMs).unref();
+  return sample;
 }
 
 export function tuneCompilerForSingleNode(): void {

@@ -188,6 +188,8 @@ export interface Node {
   measure(): Promise<NodeSnapshot>;
   /** Returns the number of commands executed. A write replicated from a peer counts as half of one. */
   countCommands(): number;
+  /** True while this node buffers a large collection that is being dumped or restored. */
+  isTransferring(): boolean;
   report(): Promise<RingReport>;
   readonly activity: RingActivity;
   /** Returns why the node is not ready for clients, or undefined if it is ready. */
@@ -333,14 +335,16 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
     throw error;
   }
 
+  const commandDeps = dispatch.backgroundContext('sentinel').deps;
   return {
     dispatch,
     backgroundContext: (name) => dispatch.backgroundContext(name),
-    commandDeps: dispatch.backgroundContext('sentinel').deps,
+    commandDeps,
     election,
     measure: createMetricsCollector(components, dispatch),
     countCommands: () =>
       dispatch.statistics.commands + (counts.replicatedTransactions + counts.forwardedRequests) / 2,
+    isTransferring: () => !commandDeps.disk.transfers.isEmpty,
     report: () => reporter.report(),
     activity,
     notReadyReason: () => readiness.notReadyReason,

@@ -9,6 +9,7 @@ describe('the tuning of V8', () => {
     const program = `
       import * as tuning from ${JSON.stringify(join(root, 'lib/server/launch/v8-tuning.ts'))};
       tuning.tuneMemory();
+      tuning.paceHeapGrowth(() => ({ cacheBytes: 2 ** 30, isTransferring: false }))();
       tuning.tuneCompilerForRing(() => 0);
     `;
     const args = ['--no-warnings', ...typeScriptNodeArgs, '--input-type=module', '--eval', program];

@@ -1,0 +1,32 @@
+/**
+ * Decides how far the heap may grow between two full garbage collections.
+ *
+ * V8 takes a percentage of the live data. A large heap needs a low one to stay within the memory that
+ * the manual asks for. For a small heap, that would leave only a few megabytes, and one large
+ * transaction would cause several collections that free nothing. A small heap may therefore use the
+ * memory that the collection cache does not need yet.
+ */
+
+export const standardGrowthPercent = 60;
+const maxGrowthPercent = 200;
+/** A transfer buffers about 100 MB outside the heap, and collects more often to make room for that. */
+const transferGrowthPercent = 20;
+/** The percentage is rounded down to a multiple of this, so that it rarely changes. */
+const stepPercent = 20;
+
+export interface MemoryNeeds {
+  readonly cacheBytes: number;
+  /** True while a large collection is being dumped or restored. */
+  readonly isTransferring: boolean;
+}
+
+/**
+ * Above the standard percentage, the heap grows by at most `cacheBytes`. `usedBytes` includes garbage,
+ * so it is an upper bound on the data that the next collection keeps.
+ */
+export function heapGrowthPercent(usedBytes: number, needs: MemoryNeeds): number {
+  if (needs.isTransferring) return transferGrowthPercent;
+  const percent = (100 * needs.cacheBytes) / usedBytes;
+  const rounded = stepPercent * Math.floor(percent / stepPercent);
+  return Math.min(maxGrowthPercent, Math.max(standardGrowthPercent, rounded));
+}
