@@ -74,7 +74,7 @@ export class RegionClients {
   readonly #delivered = new Set<string>();
   /** The marks that each region has yet to show. */
   readonly #marks: (Write & { readonly key: string; readonly shownBy: Set<number> })[] = [];
-  readonly #pops: Write[] = [];
+  readonly #pops: { readonly node: number; readonly write: Write }[] = [];
   #next = 0;
 
   constructor(random: SeededRandom, nowMs: () => number) {
@@ -82,8 +82,8 @@ export class RegionClients {
     this.#nowMs = nowMs;
   }
 
-  /** Runs one operation in a region. */
-  step(region: number, send: Send): Promise<unknown> {
+  /** Runs one operation in a region. `send` is connected to `node`. */
+  step(region: number, node: number, send: Send): Promise<unknown> {
     const random = this.#random;
     const key = `${random.pick(typeNames)}:${random.below(2)}`;
     const name = `i${this.#next++}`;
@@ -104,7 +104,8 @@ export class RegionClients {
       () => add(key),
       () => this.#remove(key, write, send, run),
       () => (random.chance(0.3) ? this.#drain(key, write, run) : add(key)),
-      () => (random.chance(0.5) && typeOf(key) in pops ? this.#pop(key, write, run) : add(key)),
+      () =>
+        random.chance(0.5) && typeOf(key) in pops ? this.#pop(key, node, write, run) : add(key),
       () => {
         const deleted = `${typeOf(key)}:deleted`;
         return random.chance(0.3) ? this.#delete(deleted, write, send, run) : add(deleted);
@@ -180,15 +181,15 @@ export class RegionClients {
     this.#recordRemoval(key, write, () => (reply as string[][]).at(-2) ?? []);
   }
 
-  async #pop(key: string, write: Write, run: Send): Promise<void> {
+  async #pop(key: string, node: number, write: Write, run: Send): Promise<void> {
     const reply = await run(fill(pops[typeOf(key)] ?? '', key));
     this.#recordRemoval(key, write, () => [reply].flat().map(String));
-    this.#pops.push(write);
+    this.#pops.push({ node, write });
   }
 
   /** A node that fails before it has confirmed the delivery of a pop lets the owners requeue it. */
-  onNodeFailure(region: number): void {
-    for (const pop of this.#pops) {
+  onNodeFailure(region: number, nodes: readonly number[]): void {
+    for (const { write: pop } of this.#pops.filter(({ node }) => nodes.includes(node))) {
       const isRecent = pop.region === region && pop.atMs >= this.#nowMs() - popConfirmationMs;
       if (isRecent && pop.outcome === 'acknowledged') pop.outcome = 'uncertain';
     }

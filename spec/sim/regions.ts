@@ -148,7 +148,8 @@ class RegionRun {
     const ring = this.regions.at(region);
     while (this.#isLoading) {
       await this.#sleep(this.#random.between(10, this.#plan.clientPauseMs));
-      const connection = this.#connect(region, this.#random.pick(ring.present));
+      const node = this.#random.pick(ring.present);
+      const connection = this.#connect(region, node);
       const send: Send = async (...commands) => {
         const reply = await connection(...commands);
         const hasFailed =
@@ -158,7 +159,7 @@ class RegionRun {
           this.failures.push(`R6: ${commands} failed in an intact region: ${reply}`);
         return reply;
       };
-      await this.#clients.step(region, send);
+      await this.#clients.step(region, node, send);
     }
   }
 
@@ -230,7 +231,8 @@ class RegionRun {
     }
     if (!ring.machines.every(({ isUp, paused }) => isUp && !paused)) return () => {};
     this.#faulty.add(region);
-    this.#clients.onNodeFailure(region);
+    const down = kind === 'outage' ? ring.present : [node];
+    this.#clients.onNodeFailure(region, down);
     if (kind === 'pause') {
       ring.pause(node);
       return () => ring.resume(node);
@@ -250,7 +252,6 @@ class RegionRun {
     if (kind === 'stop') await ring.stop(node);
     else if (kind === 'crash') ring.crash(node, 'process');
     else regions.crash(region);
-    const down = kind === 'outage' ? ring.present : [node];
     return () => Promise.all(down.map((one) => ring.start(one)));
   }
 
