@@ -392,14 +392,17 @@ export class Collection implements IndexOwner {
   /** Returns the value that the row itself shows. */
   #valueIn(row: Buffer): string | undefined {
     const start = recordStart(row);
-    const { siblings, kind, dotActor, dotTimestamp, valueStart, valueEnd } = peekWinner(
+    const { siblings, kind, order, dotActor, dotTimestamp, valueStart, valueEnd } = peekWinner(
       row,
       start,
       winnerView,
     );
     // Avoid a full decode in the common case, since decoding dominates the load time.
-    if (siblings > 1 || this.flushTimestamp !== 0) return this.#decodedValueIn(row);
-    this.markSeen(decodeVersionVector(row, start));
+    if (siblings > 1) return this.#decodedValueIn(row);
+    const vv = decodeVersionVector(row, start);
+    const newest = siblings === 1 ? order : (vv[0]?.timestamp ?? 0);
+    if (newest <= this.flushTimestamp) return this.#decodedValueIn(row);
+    this.markSeen(vv);
     if (siblings === 0 || kind !== siblingKind.value) return undefined;
     if (coversDot(this.#cleared, { actor: dotActor, timestamp: dotTimestamp })) return undefined;
     return readLatin1(row, valueStart, valueEnd);
