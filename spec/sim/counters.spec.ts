@@ -258,8 +258,7 @@ describe('counters in a healthy ring', () => {
   });
 });
 
-describe('counters after 100 crashes', function () {
-  this.timeout(120_000);
+describe('counters after 100 crashes', () => {
   for (const nodes of [1, 3]) {
     it(`shrink below ${maxCounterBytes} bytes on ${nodes} nodes without another write`, async () => {
       const ring = await new SimRing(8, { nodes, directives: { partitions: '8' } }).bootstrap();
@@ -287,8 +286,7 @@ describe('counters after 100 crashes', function () {
   }
 });
 
-describe('the counter workload', function () {
-  this.timeout(60_000);
+describe('the counter workload', () => {
   for (const seed of [1, 2, 3, 4]) {
     it(`loses no increment with seed ${seed}`, async () => {
       expect((await simulateCounters(seed)).failures).to.deep.equal([]);

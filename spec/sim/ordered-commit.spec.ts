@@ -20,7 +20,7 @@ describe('ordered commit', () => {
     it(title, async () => {
       for (let seed = 1; seed <= runs; seed += 1)
         expect((await simulateSeed(seed, kind)).failures, `seed ${seed}`).to.deep.equal([]);
-    }).timeout(120_000);
+    });
   }
 
   const startRing = async (nodes = 3, strict = 'yes') => {
