@@ -37,7 +37,8 @@ export const errorPrefixes: readonly ErrorPrefix[] = [
     text: 'acknowledged by 1 of 2 replicas',
     meaning:
       'The write was sent, but fewer than W nodes acknowledged it in time. It may or may ' +
-      'not take effect. On a single node, the disk failed during the write.',
+      'not take effect. On a single node, the disk failed during the write. For ' +
+      '[`SCRIPT KILL`](../developing/transactions.md#time-limit), a member has not answered.',
   },
   {
     code: 'CROSSSLOT',
