@@ -56,21 +56,38 @@ for (const nodes of [1, 3]) {
     }
 
     if (nodes > 1) {
-      it('is killed on a member that is marked down', async () => {
-        const reply = send(connect(0), 'EVAL', 'while true do end', 0);
+      it('is not reported as absent while its member is marked down', async () => {
+        let reply: unknown;
+        // A script that another node has forwarded would be retried on the next owner.
+        await ring().waitUntilAllUp();
+        const [coordinator = ''] = await ring().node(0).ownersOf('key');
+        const busy = ring().nodes.findIndex(({ name }) => coordinator.startsWith(name));
+        const other = (busy + 1) % nodes;
+        const running = send(connect(busy), 'EVAL', 'while true do end', 1, 'key');
+        void running.then((text) => (reply = text));
         await busyClient();
-        await ring().node(0).kill('SIGSTOP');
+        const killer = connect(other);
+        let whileDown: unknown;
+        await ring().node(busy).kill('SIGSTOP');
         try {
           await until('the member is marked down', async () => {
-            const members = await ring().node(1).members();
-            return members.some(({ state }) => state === 'down');
+            const members = await ring().node(other).members();
+            return members.some(
+              ({ name, state }) => coordinator.startsWith(name) && state === 'down',
+            );
           });
-          expect(await send(connect(1), 'SCRIPT', 'KILL')).to.match(/^UNCERTAIN a member/);
+          whileDown = await send(killer, 'SCRIPT', 'KILL');
         } finally {
-          await ring().node(0).kill('SIGCONT');
+          await ring().node(busy).kill('SIGCONT');
+          await until('the script has ended', async () => {
+            await send(killer, 'SCRIPT', 'KILL');
+            return reply !== undefined;
+          });
+          await ring().waitUntilAllUp();
         }
-        expect(await reply).to.match(/^ERR Script killed by user/);
-        await ring().waitUntilAllUp();
+        // The link to a silent member is closed after a few seconds.
+        expect(whileDown).to.match(/^UNCERTAIN a member has not|^NOTBUSY .* was not asked/);
+        expect(reply).to.match(/^ERR Script killed by user/);
       });
     }
 

@@ -13,9 +13,19 @@ import { PeerError, type PeerId, type Transport } from '../transport/transport.t
 export type ScriptKind = 'script' | 'function';
 
 /** Their positions are part of the wire format. If members differ, the earliest outcome counts. */
-const killOutcomes = ['killed', 'other-kind', 'unkillable', 'unknown', 'not-busy'] as const;
+const killOutcomes = [
+  'killed',
+  'other-kind',
+  'unkillable',
+  'unknown',
+  'unreachable',
+  'not-busy',
+] as const;
 
-/** `unknown` means that a member has not answered. It kills its script if the request still arrives. */
+/**
+ * `unknown` means that a member has not answered. It kills its script if the request still arrives.
+ * `unreachable` means that the request could not be sent to a member.
+ */
 export type KillOutcome = (typeof killOutcomes)[number];
 
 /** Access to the source text of this node's scripts. */
@@ -122,7 +132,7 @@ export class ScriptExchange {
    */
   kill(kind: ScriptKind): Promise<KillOutcome> {
     return new Promise((resolve, reject) => {
-      const asked = this.#reachable.map(async (peer) => {
+      const asked = [...this.#deps.others()].map(async (peer) => {
         const outcome = await this.#killOn(peer, kind);
         if (outcome === 'killed') resolve(outcome);
         return outcome;
@@ -137,8 +147,12 @@ export class ScriptExchange {
     const waitMs = this.#deps.isUp(peer) ? maxBusyMs : timeoutMs;
     return this.#transport.call(peer, peerKinds.killScript, Buffer.from(kind), waitMs).then(
       (reply) => killOutcomes[reply[0] ?? -1] ?? 'unknown',
-      // A member that refuses is starting, or has a release without long scripts.
-      (error) => (error instanceof PeerError && error.code === 'refused' ? 'not-busy' : 'unknown'),
+      (error) => {
+        if (!(error instanceof PeerError)) throw error;
+        // A member that refuses is starting, or has a release without long scripts.
+        if (error.code === 'refused') return 'not-busy';
+        return error.wasSent ? 'unknown' : 'unreachable';
+      },
     );
   }
 

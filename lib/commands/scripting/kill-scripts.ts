@@ -20,6 +20,7 @@ export function killHandler(kind: ScriptKind): Handler {
     'other-kind': busyMessage(kind === 'script' ? 'function' : 'script'),
     unkillable: unkillableMessage,
     unknown: unknownMessage,
+    unreachable: `${notBusyMessage} A member is unreachable and was not asked.`,
   };
   const toReply = (outcome: KillOutcome): Reply => {
     if (outcome === 'killed') return ok;

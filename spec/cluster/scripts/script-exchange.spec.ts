@@ -64,7 +64,7 @@ describe('ScriptExchange', () => {
   });
 
   describe('killing a script on another member', () => {
-    const [killed, unkillable, notBusy] = [Buffer.of(0), Buffer.of(2), Buffer.of(4)];
+    const [killed, unkillable, notBusy] = [Buffer.of(0), Buffer.of(2), Buffer.of(5)];
 
     /** A member whose answer is undefined never responds. */
     function killWith(...answers: (Buffer | PeerError | undefined)[]): Promise<string> {
@@ -88,6 +88,7 @@ describe('ScriptExchange', () => {
       expect(await killWith()).to.equal('not-busy');
       expect(await killWith(notBusy, new PeerError('refused'))).to.equal('not-busy');
       expect(await killWith(notBusy, new PeerError('timeout'))).to.equal('unknown');
+      expect(await killWith(notBusy, new PeerError('unreachable'))).to.equal('unreachable');
       expect(await killWith(new PeerError('lost'), unkillable)).to.equal('unkillable');
     });
   });
