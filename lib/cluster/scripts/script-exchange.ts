@@ -12,7 +12,7 @@ import { PeerError, type PeerId, type Transport } from '../transport/transport.t
 
 export type ScriptKind = 'script' | 'function';
 
-/** Their positions are part of the wire format. If members differ, the earliest outcome counts. */
+/** Sent as indexes, so the order must not change. If replies differ, the first in this list wins. */
 const killOutcomes = [
   'killed',
   'other-kind',
@@ -149,7 +149,7 @@ export class ScriptExchange {
       (reply) => killOutcomes[reply[0] ?? -1] ?? 'unknown',
       (error) => {
         if (!(error instanceof PeerError)) throw error;
-        // A member that refuses is starting, or has a release without long scripts.
+        // The member is still starting, or runs an older release in which scripts cannot be killed.
         if (error.code === 'refused') return 'not-busy';
         return error.wasSent ? 'unknown' : 'unreachable';
       },

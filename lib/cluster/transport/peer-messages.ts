@@ -159,7 +159,7 @@ export const peerMessages = {
   flushScripts: background(55, 'read'),
   /** Tells the receiver to reload the function libraries that have changed. */
   functions: background(56, 'read'),
-  /** Propagates SCRIPT KILL or FUNCTION KILL. The reply is the outcome. */
+  /** Propagates SCRIPT KILL or FUNCTION KILL. The reply encodes a `KillOutcome`. */
   killScript: background(62, 'member'),
   /** Reports the sender's subscriber count for each listed channel. */
   subscriptions: background(60, 'member'),

@@ -35,7 +35,7 @@ interface Draft extends Omit<OutboxBatch, 'body'> {
  * therefore follow each other more closely than this.
  */
 const minIntervalMs = 60;
-/** Minimum time that a partial batch stays open, so that a burst of writes shares it. */
+/** Minimum delay before a partial batch is sent, so that a burst of writes goes out together. */
 const minDelayMs = 5;
 export const targetBatchRecords = 500;
 export const targetBatchBytes: number = 256 * 1024;

@@ -1,17 +1,17 @@
 /**
  * Decides how far the heap may grow between two full garbage collections.
  *
- * V8 takes a percentage of the live data. A large heap needs a low one to stay within the memory that
- * the manual asks for. For a small heap, that would leave only a few megabytes, and one large
+ * V8 expresses this as a percentage of the live data. A large heap needs a low percentage to stay within
+ * the documented memory budget. For a small heap, that would leave only a few megabytes, and one large
  * transaction would cause several collections that free nothing. A small heap may therefore use the
  * memory that the collection cache does not need yet.
  */
 
 export const standardGrowthPercent = 60;
 const maxGrowthPercent = 200;
-/** A transfer buffers about 100 MB outside the heap, and collects more often to make room for that. */
+/** Restoring a large collection buffers about 100 MB off-heap, so the heap must stay smaller meanwhile. */
 const transferGrowthPercent = 20;
-/** The percentage is rounded down to a multiple of this, so that it rarely changes. */
+/** The result is rounded down to a multiple of this, so that the V8 flag is rarely updated. */
 const stepPercent = 20;
 
 export interface MemoryNeeds {

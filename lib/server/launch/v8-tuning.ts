@@ -20,7 +20,7 @@ export function tuneMemory(): void {
 
 /**
  * Adapts the growth of the heap to its size. The returned function must be called during long ticks,
- * in which the heap can outgrow the last sample. Only a ring member reports those.
+ * which block the sampling timer while the heap grows. Only ring members detect long ticks.
  */
 export function paceHeapGrowth(getNeeds: () => MemoryNeeds): () => void {
   let current = standardGrowthPercent;
