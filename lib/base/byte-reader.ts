@@ -7,6 +7,7 @@
 import { assert } from './assert.ts';
 import {
   arrayBufferView,
+  mapKeyAt,
   maxU48,
   pooledCopy,
   readTimestamp,
@@ -122,6 +123,13 @@ export class ByteReader {
     const offset = this.#source.byteOffset + this.at;
     this.at += length;
     return arrayBufferView(this.#memory, offset, length);
+  }
+
+  /** Reads a length and that many bytes, and returns them as `mapKey` does. */
+  latin1(): string {
+    const length = this.varint();
+    const at = this.skip(length);
+    return mapKeyAt(this.#source, at, at + length);
   }
 
   /** Skips `length` bytes and returns the offset at which they start. */

@@ -6,6 +6,7 @@ import {
   timestampBytes,
   varintBytes,
   view,
+  writeLatin1,
   writeTimestamp,
   writeU32,
   writeU48,
@@ -68,6 +69,13 @@ export class ByteWriter {
   /** Writes the length of the value, then the value. */
   lengthPrefixed(value: Buffer): this {
     return this.varint(value.length).bytes(value);
+  }
+
+  /** Like `lengthPrefixed`, for a string produced by `mapKey`. */
+  latin1(value: string): this {
+    const at = this.varint(value.length).#reserve(value.length);
+    writeLatin1(this.#target, at, value);
+    return this;
   }
 
   /** Reserves `length` bytes and calls `write` to fill them in. */

@@ -125,10 +125,15 @@ const maxStringLength = 2 ** 29 - 24;
  * maximum string length.
  */
 export function mapKey(bytes: Buffer): string {
-  if (bytes.length > maxStringLength) {
+  return mapKeyAt(bytes, 0, bytes.length);
+}
+
+/** Like `mapKey`, for a range of bytes. */
+export function mapKeyAt(bytes: Buffer, start: number, end: number): string {
+  if (end - start > maxStringLength) {
     throw new RedisError('ERR a key, element name or element value may be 512 MB at most');
   }
-  return readLatin1(bytes, 0, bytes.length);
+  return latin1Slice.call(bytes, start, end);
 }
 
 /** Decodes a range of bytes as one character per byte. */

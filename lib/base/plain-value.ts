@@ -10,7 +10,7 @@
 
 import { ByteReader } from './byte-reader.ts';
 import { ByteWriter } from './byte-writer.ts';
-import { fromMapKeyPooled, isBytes, mapKey } from './bytes.ts';
+import { isBytes } from './bytes.ts';
 import { noop } from './maybe-promise.ts';
 
 /** Strings are binary strings (see `mapKey`). */
@@ -32,8 +32,7 @@ function write(writer: ByteWriter, item: PlainValue, heartbeat: () => void): voi
   else if (typeof item === 'boolean') writer.byte(item ? tags.true : tags.false);
   else if (typeof item === 'number')
     writer.byte(tags.number).fill(8, (target, at) => target.writeDoubleBE(item, at));
-  else if (typeof item === 'string')
-    writer.byte(tags.string).lengthPrefixed(fromMapKeyPooled(item));
+  else if (typeof item === 'string') writer.byte(tags.string).latin1(item);
   else if (isBytes(item)) writer.byte(tags.bytes).lengthPrefixed(item);
   else {
     writer.byte(tags.list).varint(item.length);
@@ -58,7 +57,7 @@ function read(reader: ByteReader, depth: number, heartbeat: () => void): PlainVa
   if (tag === tags.null) return null;
   if (tag === tags.false || tag === tags.true) return tag === tags.true;
   if (tag === tags.number) return reader.bytes(8).readDoubleBE(0);
-  if (tag === tags.string) return mapKey(reader.bytes(reader.varint()));
+  if (tag === tags.string) return reader.latin1();
   if (tag !== tags.list) throw reader.error('has an unknown tag');
   if (depth === maxDepth) throw reader.error('is nested too deeply');
   const length = reader.varint();

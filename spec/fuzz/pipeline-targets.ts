@@ -25,8 +25,10 @@ import {
 } from '../../lib/replication/pipeline/requests/forward-messages.ts';
 import type { PopEntry, RelayedPopAcks } from '../../lib/replication/pops/pop-messages.ts';
 import {
+  decodePopReceipt,
   decodeRelayedPopAcks,
   encodePop,
+  encodePopReceipt,
   encodeRelayedPopAcks,
   readPop,
 } from '../../lib/replication/pops/pop-messages.ts';
@@ -185,6 +187,12 @@ export const pipelineTargets: readonly FuzzTarget[] = [
     read: (body) => readPop(new ByteReader('a pop', body)),
     errors,
     sized: popOf,
+  }),
+  codecTarget('pop receipt', {
+    values: [0, 4000].map((delayMs) => ({ number: 7, recordKey: sampleRecordKey(1), delayMs })),
+    write: encodePopReceipt,
+    read: decodePopReceipt,
+    errors,
   }),
   codecTarget('relayed pop acknowledgements', {
     values: [0, 3].map(relayedAcksOf),

@@ -145,6 +145,18 @@ export const transactionMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'pop-age-counted-from-request',
+    why: 'the reply to a pop is discarded because of the work that preceded the pop',
+    spec: 'spec/sim/slow-pops.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/pops/unacked-pops.ts',
+        find: 'requestedAtMs + delayMs',
+        replace: 'requestedAtMs',
+      },
+    ],
+  },
+  {
     name: 'minority-flushes',
     why: 'any W members can flush',
     spec: 'spec/sim/flushes.spec.ts',

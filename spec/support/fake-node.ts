@@ -249,7 +249,7 @@ export class FakeNode {
         transactions: this.units,
         coordinator: this.coordinator,
         unackedPops: {
-          fromReceipt: () => ({ receipt: emptyBytes, confirm: noop, requeue: noop }),
+          fromReceipt: () => ({ receipt: () => emptyBytes, confirm: noop, requeue: noop }),
         },
         waits: createLocalWaits(system),
         contexts: createContextCodec(Buffer.alloc(16, 7), system.hashes),

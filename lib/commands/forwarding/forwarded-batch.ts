@@ -26,7 +26,6 @@
 
 import { ByteReader, CodecError } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
-import { fromMapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
 import { encodeReply, readReply } from '../../redis/resp/reply-codec.ts';
@@ -155,7 +154,7 @@ export function encodeResponse(
   if (unackedPops.length === 0 && readKeys === undefined) return encoded;
   const writer = new ByteWriter(encoded.length + initialBufferBytes).bytes(encoded);
   if (readKeys !== undefined) writeReadKeys(writer, readKeys);
-  for (const { receipt } of unackedPops) writer.lengthPrefixed(receipt);
+  for (const pop of unackedPops) writer.lengthPrefixed(pop.receipt(session.createdAtMs));
   return writer.finish();
 }
 
@@ -278,5 +277,5 @@ function needsReadReport(
 
 function writeReadKeys(writer: ByteWriter, keys: ReadonlySet<string>): void {
   writer.varint(keys.size);
-  for (const key of keys) writer.lengthPrefixed(fromMapKey(key));
+  for (const key of keys) writer.latin1(key);
 }

@@ -15,7 +15,6 @@
  */
 import { ByteReader, CodecError } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
-import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { type RecordKey, readRecordKey } from '../../storage/records/record-key.ts';
 
 const initialBufferBytes = 64;
@@ -39,13 +38,12 @@ export function encodeWaitJoin(join: WaitJoin): Buffer {
   const writer = new ByteWriter(initialBufferBytes).varint(number).varint(0);
   writer.lengthPrefixed(recordKey.storageKey).varint(0);
   writer.byte(joinVersion).varint(Math.floor(clockMs)).varint(Math.floor(lifetimeMs));
-  return (queue === undefined ? writer : writer.lengthPrefixed(fromMapKey(queue))).finish();
+  return (queue === undefined ? writer : writer.latin1(queue)).finish();
 }
 
 export function decodeWaitJoin(body: Buffer): WaitJoin {
   const reader = new ByteReader('a blocked client registration', body);
-  const readName = (): string | undefined =>
-    reader.isAtEnd ? undefined : mapKey(reader.bytes(reader.varint()));
+  const readName = (): string | undefined => (reader.isAtEnd ? undefined : reader.latin1());
   const number = reader.varint();
   reader.varint();
   const recordKey = readRecordKey(reader);

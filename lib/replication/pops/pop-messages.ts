@@ -1,18 +1,17 @@
 /**
  * Wire format of the messages about unacknowledged pops (unacked-pops.ts).
  *
- *   receipt         pop id u48 | storage key of one of the popped keys
+ *   receipt         pop id u48 | storage key of one of the popped keys | varint delay in ms
  *   ackPops         pop id u48, repeated
  *   relayPopAcks    node id of the owner (20) | ackPops
  *   pop             pop id u48 | length-prefixed popped
  *   popped          for each key: storage key | u8 kind | varint count | (name, value) pairs
  *
- * Storage keys, names and values are length-prefixed.
+ * Storage keys, names and values are length-prefixed. Version 0.3.0 neither writes nor reads the delay.
  */
 
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
-import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { nodeIdBytes } from '../../cluster/membership/identity.ts';
 import { elementKindOf, elementKinds } from '../../storage/engine/element-keys.ts';
 import { type RecordKey, readRecordKey } from '../../storage/records/record-key.ts';
@@ -22,16 +21,23 @@ const initialBufferBytes = 256;
 const receiptBytes = 64;
 const numberBytes = 6;
 
-export function encodePopReceipt(number: number, { storageKey }: RecordKey): Buffer {
-  return new ByteWriter(receiptBytes).u48(number).lengthPrefixed(storageKey).finish();
-}
-
-export function decodePopReceipt(receipt: Buffer): {
+export interface PopReceipt {
   readonly number: number;
   readonly recordKey: RecordKey;
-} {
+  /** The time between the arrival of the request and the pop. */
+  readonly delayMs: number;
+}
+
+export function encodePopReceipt({ number, recordKey, delayMs }: PopReceipt): Buffer {
+  const writer = new ByteWriter(receiptBytes).u48(number).lengthPrefixed(recordKey.storageKey);
+  return writer.varint(delayMs).finish();
+}
+
+export function decodePopReceipt(receipt: Buffer): PopReceipt {
   const reader = new ByteReader('a pop receipt', receipt);
-  return { number: reader.u48(), recordKey: readRecordKey(reader) };
+  const number = reader.u48();
+  const recordKey = readRecordKey(reader);
+  return { number, recordKey, delayMs: reader.isAtEnd ? 0 : reader.varint() };
 }
 
 export function encodePopAcks(numbers: readonly number[]): Buffer {
@@ -71,15 +77,13 @@ export function encodePoppedElements(popped: readonly PoppedElements[]): Buffer 
   const writer = new ByteWriter(initialBufferBytes);
   for (const { recordKey, kind, elements } of popped) {
     writer.lengthPrefixed(recordKey.storageKey).byte(elementKinds[kind]).varint(elements.length);
-    for (const { name, value } of elements)
-      writer.lengthPrefixed(fromMapKey(name)).lengthPrefixed(fromMapKey(value));
+    for (const { name, value } of elements) writer.latin1(name).latin1(value);
   }
   return writer.finish();
 }
 
 export function decodePoppedElements(bytes: Buffer): readonly PoppedElements[] {
   const reader = new ByteReader('a list of popped elements', bytes);
-  const text = (): string => mapKey(reader.bytes(reader.varint()));
   const all: PoppedElements[] = [];
   while (!reader.isAtEnd) {
     const recordKey = readRecordKey(reader);
@@ -87,7 +91,10 @@ export function decodePoppedElements(bytes: Buffer): readonly PoppedElements[] {
     if (kind === undefined) throw reader.error('has an unknown element type');
     const count = reader.varint();
     reader.ensureAvailable(count);
-    const elements = Array.from({ length: count }, () => ({ name: text(), value: text() }));
+    const elements = Array.from({ length: count }, () => ({
+      name: reader.latin1(),
+      value: reader.latin1(),
+    }));
     all.push({ recordKey, kind, elements });
   }
   return all;

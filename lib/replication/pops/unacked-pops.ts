@@ -9,9 +9,9 @@
  *   coordinator --removal and pop-----> other owners
  *               --reply and receipt---> client's node --acknowledgement--> all owners
  *
- * The client's node discards replies older than the request timeout, and the owners wait twice that
- * long, so healthy nodes never requeue an element that is still in transit. An owner that was down,
- * stalled or partitioned waits one more period, since it may have missed the acknowledgement.
+ * The client's node discards a reply if the pop is older than the request timeout, and the owners wait
+ * twice that long, so healthy nodes never requeue an element that is still in transit. An owner that
+ * was down, stalled or partitioned waits one more period, since it may have missed the acknowledgement.
  */
 
 import { emptyBytes } from '../../base/bytes.ts';
@@ -94,16 +94,19 @@ class ReplicatedPop implements UnackedPop {
   readonly #keeper: PopResolver;
   readonly #number: number;
   readonly #recordKey: RecordKey;
+  readonly #sinceMs: number;
 
-  /** `recordKey` determines which owners hold the pop. */
-  constructor(keeper: PopResolver, number: number, recordKey: RecordKey) {
+  /** `recordKey` determines which owners hold the pop. None has held it before `sinceMs`. */
+  constructor(keeper: PopResolver, number: number, recordKey: RecordKey, sinceMs: number) {
+    this.#sinceMs = sinceMs;
     this.#keeper = keeper;
     this.#number = number;
     this.#recordKey = recordKey;
   }
 
-  get receipt(): Buffer {
-    return encodePopReceipt(this.#number, this.#recordKey);
+  receipt(arrivedAtMs: number): Buffer {
+    const delayMs = Math.max(0, Math.floor(this.#sinceMs - arrivedAtMs));
+    return encodePopReceipt({ number: this.#number, recordKey: this.#recordKey, delayMs });
   }
 
   confirm(): void {
@@ -177,7 +180,7 @@ export class UnackedPops {
   trackLocal(popped: readonly PoppedElements[]): UnackedPop {
     const timestamp = this.#timestampOf(popped);
     return {
-      receipt: emptyBytes,
+      receipt: () => emptyBytes,
       confirm: noop,
       requeue: () => this.#requeueElements({ popped, timestamp }, fromHere),
     };
@@ -202,12 +205,13 @@ export class UnackedPops {
 
   /** Assigns an id to a pop that may never be committed. Pass it to `trackCreated` if it is. */
   create(popped: readonly PoppedElements[]): ReturnType<UnackedPops['trackCoordinated']> {
-    const number = this.#deps.system.random.u48();
+    const { clock, random } = this.#deps.system;
+    const number = random.u48();
     const [first] = popped;
     return {
       number,
       popped,
-      sent: first && new ReplicatedPop(this.#keeper, number, first.recordKey),
+      sent: first && new ReplicatedPop(this.#keeper, number, first.recordKey, clock.monotonicMs()),
     };
   }
 
@@ -256,18 +260,16 @@ export class UnackedPops {
 
   /**
    * Decodes the receipt in the reply to a request forwarded at `requestedAtMs`. Throws if the reply
-   * is too late.
+   * is too late. The work before the pop, such as loading a large collection, does not count.
    */
   fromReceipt(label: Buffer, requestedAtMs: number): UnackedPop {
     const { settings, system, transport } = this.#deps;
-    if (
-      transport.busy.cutoffMs(system.clock.monotonicMs()) - requestedAtMs >
-      settings().timeoutMs
-    ) {
+    const { number, recordKey, delayMs } = decodePopReceipt(label);
+    const sinceMs = requestedAtMs + delayMs;
+    if (transport.busy.cutoffMs(system.clock.monotonicMs()) - sinceMs > settings().timeoutMs) {
       throw new RedisError('UNCERTAIN the pop timed out; any removed elements will be requeued');
     }
-    const { number, recordKey } = decodePopReceipt(label);
-    return new ReplicatedPop(this.#keeper, number, recordKey);
+    return new ReplicatedPop(this.#keeper, number, recordKey, sinceMs);
   }
 
   /**

@@ -169,8 +169,8 @@ export type RunOperation = (
  * Exactly one of the two methods must be called, once.
  */
 export interface UnackedPop {
-  /** Identifies the pop to other nodes. */
-  readonly receipt: Buffer;
+  /** Identifies the pop to the node whose request arrived at this time on the monotonic clock. */
+  receipt(arrivedAtMs: number): Buffer;
   /** Acknowledges the pop, because the reply was written to the client or is not wanted. */
   confirm(): void;
   /** Puts the elements back, because the client has stopped waiting. */

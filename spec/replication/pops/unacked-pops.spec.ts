@@ -1,5 +1,7 @@
 import { expect } from 'chai';
+import { ByteWriter } from '../../../lib/base/byte-writer.ts';
 import { Deferred } from '../../../lib/base/maybe-promise.ts';
+import { BusyPeriods } from '../../../lib/cluster/transport/busy-periods.ts';
 import type { ReplicationComponents } from '../../../lib/replication/frontend/components.ts';
 import { UnackedPops } from '../../../lib/replication/pops/unacked-pops.ts';
 import type { PoppedElements } from '../../../lib/replication/transactions/key-elements.ts';
@@ -32,7 +34,7 @@ function createOwner({ resumedAtMs = 0 } = {}) {
     },
     newestTimestamp: () => 1,
     counts: { elementsReturned: 0 },
-    transport: { call: () => new Deferred<Buffer>(), flushLazy: () => {} },
+    transport: { call: () => new Deferred<Buffer>(), flushLazy: () => {}, busy: new BusyPeriods() },
   };
   const run = (): never => {
     requeues += 1;
@@ -43,7 +45,7 @@ function createOwner({ resumedAtMs = 0 } = {}) {
     await time.advance(ms);
     return requeues;
   };
-  return { pops, requeuesAfter, stored };
+  return { pops, requeuesAfter, stored, time };
 }
 
 describe('an unacknowledged pop', () => {
@@ -52,6 +54,27 @@ describe('an unacknowledged pop', () => {
     pops.trackReplicated(1, popped);
     expect(await requeuesAfter(2 * timeoutMs - 100)).to.equal(0);
     expect(await requeuesAfter(10 * timeoutMs)).to.equal(1);
+  });
+
+  it('is delivered until a request timeout after the pop, however long the request took before it', async () => {
+    const { pops, time } = createOwner();
+    const requestedAtMs = time.monotonicMs();
+    await time.advance(3 * timeoutMs);
+    const receipt = pops.create(popped).sent?.receipt(requestedAtMs) as Buffer;
+    await time.advance(timeoutMs - 10);
+    expect(() => pops.fromReceipt(receipt, requestedAtMs)).not.to.throw();
+    await time.advance(20);
+    expect(() => pops.fromReceipt(receipt, requestedAtMs)).to.throw('UNCERTAIN the pop timed out');
+  });
+
+  it('counts from the request if the receipt has no delay, as in 0.3.0', async () => {
+    const { pops, time } = createOwner();
+    const requestedAtMs = time.monotonicMs();
+    const receipt = new ByteWriter(64).u48(1).lengthPrefixed(recordKey.storageKey).finish();
+    await time.advance(timeoutMs - 10);
+    expect(() => pops.fromReceipt(receipt, requestedAtMs)).not.to.throw();
+    await time.advance(20);
+    expect(() => pops.fromReceipt(receipt, requestedAtMs)).to.throw('UNCERTAIN the pop timed out');
   });
 
   it('is persisted only when overdue, and deleted when acknowledged', async () => {

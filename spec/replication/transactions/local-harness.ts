@@ -120,7 +120,7 @@ export class LocalTransactionHarness {
       isSingleNode,
       holdsOnlyCopy: () => this.holdsOnlyCopy,
       unackedPops: {
-        trackLocal: () => ({ receipt: emptyBytes, confirm: noop, requeue: noop }),
+        trackLocal: () => ({ receipt: () => emptyBytes, confirm: noop, requeue: noop }),
         create: (popped) => ({ number: 0, popped, sent: undefined }),
         holdsPopOf: () => false,
         trackCreated: noop,

@@ -290,7 +290,7 @@ describe('RESP server', () => {
       expect(`${await client.readUntilClosed()}`).to.equal('+PONG\r\n');
       const events: string[] = [];
       const requeue = (): void => void events.push('back');
-      session.addPop({ receipt: Buffer.of(), confirm: () => events.push('had'), requeue });
+      session.addPop({ receipt: () => Buffer.of(), confirm: () => events.push('had'), requeue });
       server.dispatch.answer('a');
       expect(events).to.deep.equal(['back']);
     });
@@ -301,7 +301,7 @@ describe('RESP server', () => {
       const events: string[] = [];
       const addUnackedPop = (name: string): void =>
         onlyClient().session.addPop({
-          receipt: Buffer.of(),
+          receipt: () => Buffer.of(),
           confirm: () => events.push(`${name} had`),
           requeue: () => events.push(`${name} back`),
         });
@@ -335,7 +335,7 @@ describe('RESP server', () => {
       client.send('ALONE pop\r\nALONE wait\r\n');
       await until(() => server.dispatch.isPending('pop'));
       const requeue = (): void => void events.push('back');
-      const pop = { receipt: Buffer.of(), confirm: () => events.push('had'), requeue };
+      const pop = { receipt: () => Buffer.of(), confirm: () => events.push('had'), requeue };
       onlyClient().session.addPop(pop);
       server.dispatch.answer('pop');
       await client.nextReplies(1);

@@ -125,7 +125,7 @@ export class DirectCommit {
     const { flushes, popped, request, rows } = executed;
     if (popped.length === 0 || flushes.size > 0 || request.recipient === undefined)
       return undefined;
-    // The recipient would discard a pop that has exceeded the request timeout.
+    // A recipient that runs 0.3.0 would discard a pop that has exceeded the request timeout.
     if (request.recipient.defersDelivery && !request.isWithin(1)) throw requestTimeoutError();
     const { unackedPops } = this.#deps;
     const pop = rows[0]?.isRemote

@@ -18,7 +18,7 @@
  */
 import { ByteReader } from '../../../base/byte-reader.ts';
 import { ByteWriter } from '../../../base/byte-writer.ts';
-import { mapKey, readU48, writeLatin1, writeU48 } from '../../../base/bytes.ts';
+import { readU48, writeLatin1, writeU48 } from '../../../base/bytes.ts';
 import type { Timestamp } from '../../../model/causal/hybrid-clock.ts';
 import { addVersionVector, readVersionVector } from '../../../model/causal/message-codec.ts';
 import type { VersionVector } from '../../../model/causal/version-vector.ts';
@@ -136,7 +136,7 @@ export function encodeJournal(elements: readonly string[]): Buffer {
 export function decodeJournal(bytes: Buffer): readonly string[] {
   const reader = versionedReader('an index journal', bytes, journalVersion);
   const elements: string[] = [];
-  while (!reader.isAtEnd) elements.push(mapKey(reader.bytes(reader.varint())));
+  while (!reader.isAtEnd) elements.push(reader.latin1());
   return elements;
 }
 

@@ -7,7 +7,7 @@
  */
 import { ByteReader } from '../../../base/byte-reader.ts';
 import { ByteWriter } from '../../../base/byte-writer.ts';
-import { allocPooled, mapKey, writeLatin1 } from '../../../base/bytes.ts';
+import { allocPooled, writeLatin1 } from '../../../base/bytes.ts';
 import type { RecordKey } from '../../records/record-key.ts';
 import type { RecordCache } from './record-cache.ts';
 
@@ -48,7 +48,7 @@ export class PackedNameLists {
     const reader = new ByteReader('a list of element names', row);
     if (reader.varint() !== this.#generation) return undefined;
     const names = new Set<string>();
-    while (!reader.isAtEnd) names.add(mapKey(reader.bytes(reader.varint())));
+    while (!reader.isAtEnd) names.add(reader.latin1());
     return names;
   }
 
