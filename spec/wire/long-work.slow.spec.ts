@@ -45,6 +45,23 @@ for (const strict of ['no', 'yes']) {
         expect(await client.eval(slowScript, 1, 'slow', 350e6)).to.equal(1);
       }));
 
+    if (strict === 'no')
+      it('pops 60,000 members of a set that another node coordinates', () =>
+        withOtherClients('pop', async () => {
+          const [coordinator] = await ring.node(0).ownersOf('pool');
+          const { client } = ring.node(coordinator === 'n1' ? 1 : 0);
+          const members = Array.from({ length: 120_000 }, (_, at) => `member:${at}`);
+          for (let at = 0; at < members.length; at += 5000)
+            await client.sadd('pool', members.slice(at, at + 5000));
+          const popped = await client.spop('pool', 60_000);
+          expect(popped).to.have.length(60_000);
+          const all = [...popped, ...(await client.smembers('pool'))];
+          expect(
+            all.sort().join() === members.sort().join(),
+            'each member is in one place',
+          ).to.equal(true);
+        }));
+
     it('commits 50,000 SETs in one MULTI', () =>
       withOtherClients('multi', async (client) => {
         const multi = client.multi();

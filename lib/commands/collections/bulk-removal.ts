@@ -5,10 +5,10 @@
  */
 
 import { notLoaded, RedisError, StoreError } from '../../base/errors.ts';
+import { toHashableString } from '../../base/hashable.ts';
 import { maxTrackedChanges } from '../../model/collections/elements.ts';
 import type { Element, ElementOrder } from '../../model/collections/pages/ordering.ts';
 import {
-  NameSelection,
   RangeSelection,
   type RankSpan,
   type Selection,
@@ -69,7 +69,7 @@ export function removeElements(
   spare: number,
 ): void {
   const isBulk = isBulkRemoval(target.call, removed.length);
-  if (!(isBulk && removeInBulk(target, new NameSelection(removed.map(({ name }) => name)))))
+  if (!(isBulk && removeInBulk(target, target.elements.select(removed))))
     target.elements.deleteAll(removed, spare);
 }
 
@@ -77,8 +77,12 @@ export function removeElements(
 export function removeNamed(target: RemovalTarget, names: readonly string[]): number {
   const { call, elements } = target;
   if (isBulkRemoval(call, names.length)) {
-    const exists = mapWithHeartbeats(call, names, (name) => elements.has(name));
-    const selection = new NameSelection(names.filter((_, at) => exists[at]));
+    const existing = new Map<string, Pick<Element, 'name'>>();
+    for (const name of names) {
+      call.deps.health.heartbeat();
+      if (elements.has(name)) existing.set(toHashableString(name), { name });
+    }
+    const selection = elements.select([...existing.values()]);
     if (isBulkRemoval(call, selection.count) && removeInBulk(target, selection))
       return selection.count;
   }
@@ -111,7 +115,7 @@ function removeInBulk(target: RemovalTarget, removed: Selection): boolean {
 /** Replaces the collection's snapshot by one of its current elements. It makes a single attempt. */
 export function rewriteSnapshot(target: RemovalTarget): void {
   const { call, elements } = target;
-  const nothing = new NameSelection([]);
+  const nothing = elements.select([]);
   const isSmall = elements.textBytes <= call.deps.bulkLimits.chunkBytes;
   if (isSmall && !shouldUseSnapshot(call, elements.size)) elements.keepAllBut(nothing);
   else tryCopy(target, nothing);

@@ -90,7 +90,10 @@ function stableSample(
 ): readonly Element[] {
   const kind = `${count} of ${databaseKeyId(call.session.db, argument(args, 1))}`;
   const stillExist = (cached: readonly Element[]): boolean =>
-    cached.every(({ name, value }) => elements.get(name) === value);
+    cached.every(({ name, value }) => {
+      call.deps.health.heartbeat();
+      return elements.get(name) === value;
+    });
   // A bulk removal runs its transaction again, and must then remove the same elements.
   if (isBulkRemoval(call, count) && call.txn) return call.txn.memoize(kind, draw, stillExist);
   return stableAcrossRetries(call, kind, draw, stillExist);

@@ -62,6 +62,7 @@ export const lrem: ElementsHandler = (items, call, args) => {
   const removed: Element[] = [];
   const ranked = items.ranked('name');
   for (const rank of ranksOfValue(ranked, wanted, count < 0)) {
+    call.deps.health.heartbeat();
     if (removed.push(ranked.at(rank) as Element) === Math.abs(count)) break;
   }
   removeItems({ call, key: argument(args, 1), elements: items }, removed);

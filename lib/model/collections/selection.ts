@@ -80,19 +80,36 @@ export class RangeSelection implements Selection {
   }
 }
 
-export class NameSelection implements Selection {
-  readonly #names: ReadonlyMap<string, string>;
+type Named = Pick<Element, 'name'>;
 
-  constructor(names: readonly string[]) {
-    this.#names = new Map(names.map((name) => [toHashableString(name), name]));
+/** A command that runs again usually selects the same names, and then builds no second index of them. */
+export class NameSelection implements Selection {
+  readonly #selected: readonly Named[];
+  readonly #heartbeat: () => void;
+  #index: ReadonlySet<string> | undefined;
+
+  /** The names must be distinct. `heartbeat` is called for each step of a loop over them. */
+  constructor(selected: readonly Named[], heartbeat: () => void) {
+    this.#selected = selected;
+    this.#heartbeat = heartbeat;
   }
 
   get count(): number {
-    return this.#names.size;
+    return this.#selected.length;
   }
 
-  has({ name }: Element): boolean {
-    return this.#names.has(toHashableString(name));
+  has({ name }: Named): boolean {
+    this.#index ??= this.#buildIndex();
+    return this.#index.has(toHashableString(name));
+  }
+
+  #buildIndex(): ReadonlySet<string> {
+    const index = new Set<string>();
+    for (const { name } of this.#selected) {
+      this.#heartbeat();
+      index.add(toHashableString(name));
+    }
+    return index;
   }
 
   indexIn(elements: Elements): RankIndex {
@@ -105,10 +122,23 @@ export class NameSelection implements Selection {
 
   differences(other: Selection, _: Elements, limit: number): readonly string[] | undefined {
     if (!(other instanceof NameSelection)) return undefined;
-    const names: string[] = [];
-    for (const [key, name] of this.#names) if (!other.#names.has(key)) names.push(name);
-    for (const [key, name] of other.#names) if (!this.#names.has(key)) names.push(name);
+    if (this.#hasSameSequence(other)) return [];
+    const names = [...this.#namesMissingIn(other), ...other.#namesMissingIn(this)];
     return names.length > limit ? undefined : names;
+  }
+
+  #hasSameSequence(other: NameSelection): boolean {
+    if (this.count !== other.count) return false;
+    return this.#selected.every(({ name }, at) => name === other.#selected[at]?.name);
+  }
+
+  #namesMissingIn(other: NameSelection): readonly string[] {
+    const names: string[] = [];
+    for (const element of this.#selected) {
+      this.#heartbeat();
+      if (!other.has(element)) names.push(element.name);
+    }
+    return names;
   }
 }
 

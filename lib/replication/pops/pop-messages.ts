@@ -12,6 +12,7 @@
 
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
+import { noop } from '../../base/maybe-promise.ts';
 import { nodeIdBytes } from '../../cluster/membership/identity.ts';
 import { elementKindOf, elementKinds } from '../../storage/engine/element-keys.ts';
 import { type RecordKey, readRecordKey } from '../../storage/records/record-key.ts';
@@ -73,16 +74,25 @@ export interface PopEntry {
   readonly popped: readonly PoppedElements[];
 }
 
-export function encodePoppedElements(popped: readonly PoppedElements[]): Buffer {
+export function encodePoppedElements(
+  popped: readonly PoppedElements[],
+  heartbeat: () => void,
+): Buffer {
   const writer = new ByteWriter(initialBufferBytes);
   for (const { recordKey, kind, elements } of popped) {
     writer.lengthPrefixed(recordKey.storageKey).byte(elementKinds[kind]).varint(elements.length);
-    for (const { name, value } of elements) writer.latin1(name).latin1(value);
+    for (const { name, value } of elements) {
+      heartbeat();
+      writer.latin1(name).latin1(value);
+    }
   }
   return writer.finish();
 }
 
-export function decodePoppedElements(bytes: Buffer): readonly PoppedElements[] {
+export function decodePoppedElements(
+  bytes: Buffer,
+  heartbeat: () => void,
+): readonly PoppedElements[] {
   const reader = new ByteReader('a list of popped elements', bytes);
   const all: PoppedElements[] = [];
   while (!reader.isAtEnd) {
@@ -91,23 +101,26 @@ export function decodePoppedElements(bytes: Buffer): readonly PoppedElements[] {
     if (kind === undefined) throw reader.error('has an unknown element type');
     const count = reader.varint();
     reader.ensureAvailable(count);
-    const elements = Array.from({ length: count }, () => ({
-      name: reader.latin1(),
-      value: reader.latin1(),
-    }));
+    const elements = Array.from({ length: count }, () => {
+      heartbeat();
+      return { name: reader.latin1(), value: reader.latin1() };
+    });
     all.push({ recordKey, kind, elements });
   }
   return all;
 }
 
-export function encodePop({ number, popped }: PopEntry): Buffer {
-  const elements = encodePoppedElements(popped);
+export function encodePop({ number, popped }: PopEntry, heartbeat: () => void = noop): Buffer {
+  const elements = encodePoppedElements(popped, heartbeat);
   return new ByteWriter(2 * numberBytes + elements.length)
     .u48(number)
     .lengthPrefixed(elements)
     .finish();
 }
 
-export function readPop(reader: ByteReader): PopEntry {
-  return { number: reader.u48(), popped: decodePoppedElements(reader.bytes(reader.varint())) };
+export function readPop(reader: ByteReader, heartbeat: () => void = noop): PopEntry {
+  return {
+    number: reader.u48(),
+    popped: decodePoppedElements(reader.bytes(reader.varint()), heartbeat),
+  };
 }

@@ -34,12 +34,17 @@ const ignoreOutcome = { resolve: noop, reject: noop };
 
 export class PopStore {
   readonly #deps: { readonly store: Store; readonly system: System };
+  readonly #heartbeat: () => void;
   /** The row key of each pop, by pop id. */
   readonly #keys = new Map<number, Buffer>();
   readonly #freeKeys: Buffer[] = [];
   #keyCount = 0;
 
-  constructor(deps: { readonly store: Store; readonly system: System }) {
+  constructor(
+    deps: { readonly store: Store; readonly system: System },
+    heartbeat: () => void = noop,
+  ) {
+    this.#heartbeat = heartbeat;
     this.#deps = deps;
   }
 
@@ -66,7 +71,7 @@ export class PopStore {
       .byte(version)
       .u48(number)
       .timestamp(timestamp);
-    const body = header.bytes(encodePoppedElements(popped)).finish();
+    const body = header.bytes(encodePoppedElements(popped, this.#heartbeat)).finish();
     this.#keys.set(number, key);
     store.writeFor(ignoreOutcome, [encodeMetadataRow(key, body, system.hashes.crc32)], []);
   }
@@ -108,6 +113,6 @@ function decodePop(body: Buffer): StoredPop {
   return {
     number: reader.u48(),
     timestamp: reader.timestamp(),
-    popped: decodePoppedElements(reader.rest()),
+    popped: decodePoppedElements(reader.rest(), noop),
   };
 }

@@ -145,7 +145,7 @@ export class UnackedPops {
     const keptMs = (): number => 2 * deps.settings().timeoutMs;
     this.#due = new TimeoutQueue(deps.system, keptMs, deps.transport.busy);
     this.#ackSender = new PopAckSender(deps, keptMs);
-    this.#stored = new PopStore(deps);
+    this.#stored = new PopStore(deps, () => deps.replica.rows.heartbeat());
   }
 
   /** Resumes tracking the pops that the previous process persisted. */

@@ -35,7 +35,7 @@ export function applySection(
   const store = (): Deferred<void> =>
     storeTransactions(deps, from, transactions, true).then(requireStored);
   if (section.pops.length === 0) return store();
-  const pops = ownedPops(ring, section.pops);
+  const pops = ownedPops(ring, section.pops, replica.rows.heartbeat);
   return andThen(
     executor === undefined ? withoutAppliedPops(replica, pops, transactions) : pops,
     (newPops) =>
@@ -51,10 +51,10 @@ function requireStored(statuses: Buffer): void {
       throw new RedisError('MISCONF this node cannot store the records');
 }
 
-function ownedPops(ring: RingView, bytes: Buffer): readonly PopEntry[] {
+function ownedPops(ring: RingView, bytes: Buffer, heartbeat: () => void): readonly PopEntry[] {
   const pops: PopEntry[] = [];
   for (const reader = new ByteReader('a pop', bytes); !reader.isAtEnd; ) {
-    const pop = readPop(reader);
+    const pop = readPop(reader, heartbeat);
     const first = pop.popped[0];
     if (first !== undefined && ring.isOwner(first.recordKey.slot)) pops.push(pop);
   }

@@ -122,7 +122,7 @@ export function writeCommit(
     (isSynced ? commitFlags.isSynced : 0);
   writer.byte(flags).varint(layout);
   if (leaseId !== 0) writer.u48(leaseId);
-  if (pop !== undefined) writer.bytes(encodePop(pop));
+  if (pop !== undefined) writer.bytes(encodePop(pop, heartbeat));
   writer.varint(rows.length);
   for (const record of rows) {
     const { recordKey } = record;
@@ -145,7 +145,7 @@ export function decodeCommits(
     const flags = reader.byte();
     const layout = reader.varint();
     const leaseId = (flags & commitFlags.hasLease) === 0 ? 0 : reader.u48();
-    const pop = (flags & commitFlags.hasPop) === 0 ? undefined : readPop(reader);
+    const pop = (flags & commitFlags.hasPop) === 0 ? undefined : readPop(reader, heartbeat);
     const count = reader.varint();
     if (count === 0) throw reader.error('has no records');
     let records: CommittedRecord[] = [];

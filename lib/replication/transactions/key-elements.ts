@@ -671,6 +671,11 @@ export class KeyElements {
     return true;
   }
 
+  /** Returns a selection of distinct elements. */
+  select(elements: readonly Pick<Element, 'name'>[]): Selection {
+    return new NameSelection(elements, () => this.#changes.heartbeat());
+  }
+
   /** See `Selection.differences`. */
   differences(a: Selection, b: Selection, limit: number): readonly string[] | undefined {
     return a.differences(b, this.#all(), limit);
@@ -769,7 +774,7 @@ export class KeyElements {
     if (!(areAll || areMost) || !maySupersedeAllElements(this.#meta, owners, length)) {
       for (const { name } of removed) this.delete(name);
     } else if (areAll) this.clear();
-    else this.keepAllBut(new NameSelection(removed.map(({ name }) => name)));
+    else this.keepAllBut(this.select(removed));
   }
 
   /** True if `count` elements may be removed by clearing the key and writing the others again. */
@@ -804,7 +809,11 @@ export class KeyElements {
 
   /** Returns up to `count` distinct elements, chosen uniformly at random. */
   sample(count: number, random: Random): readonly Element[] {
-    return this.#elements()?.sample(count, (limit) => random.below(limit)) ?? [];
+    const draw = (limit: number): number => {
+      this.#changes.heartbeat();
+      return random.below(limit);
+    };
+    return this.#elements()?.sample(count, draw) ?? [];
   }
 
   /** Iterates in insertion order, where that is known. */

@@ -26,7 +26,7 @@ function createOwner({ resumedAtMs = 0 } = {}) {
     settings: () => ({ timeoutMs, quorum: () => ({ configuredW: 2 }) }),
     ring: { ...ring, ownerSets: () => [[0, 1]], isOwner: () => true, countWritable: () => 2 },
     leadership: { stalledSince: (ms: number) => beganAtMs + resumedAtMs > ms },
-    replica: { flushed: { of: () => 0 } },
+    replica: { flushed: { of: () => 0 }, rows: { heartbeat: () => {} } },
     store: {
       writeFor: (_: unknown, [{ row }]: readonly [{ row?: Buffer }]) =>
         stored.push(row !== undefined),

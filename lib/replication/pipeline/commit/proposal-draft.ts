@@ -80,7 +80,8 @@ export class ProposalDraft implements Claim {
       // A read's write-back covers only one key, and only the owners in one layout.
       if (writesSeveralKeys(rows) || this.voters.length > 1)
         for (const slot of own) hiddenSlots.push(slot);
-      if (pops !== undefined) for (const pop of pops) allPops.push(encodePop(pop));
+      if (pops !== undefined)
+        for (const pop of pops) allPops.push(encodePop(pop, replica.rows.heartbeat));
       for (const executed of executions) {
         for (const { request, value } of executed.results()) {
           if (!this.#repeatsWithEarlier(request))

@@ -88,7 +88,7 @@ export function encodeLogOutcomes(
   for (const { isExpired, results, popped, rows } of outcomes) {
     writer.byte(Number(isExpired)).varint(results.length);
     for (const result of results) writeResult(writer, result);
-    writer.lengthPrefixed(encodePoppedElements(popped)).varint(rows.length);
+    writer.lengthPrefixed(encodePoppedElements(popped, heartbeat)).varint(rows.length);
     for (const { recordKey, row } of rows) {
       heartbeat();
       writer.lengthPrefixed(recordKey.storageKey).lengthPrefixed(encodedRecordInRow(row));
@@ -108,7 +108,7 @@ export function decodeLogOutcomes(
     outcomes.push({
       isExpired: reader.byte() === 1,
       results: readList(reader, readResult),
-      popped: decodePoppedElements(readBytes(reader)),
+      popped: decodePoppedElements(readBytes(reader), heartbeat),
       rows: readList(reader, () => {
         heartbeat();
         return readRow(reader);
