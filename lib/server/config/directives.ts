@@ -590,7 +590,7 @@ export const directives: readonly SupportedDirective[] = [
     summary:
       'Time without a response after which a peer is considered down, so that other nodes ' +
       'take over its keys and store hints for it. A lower value shortens outages, but may ' +
-      'mark a busy node as down, which can apply increments twice.',
+      'mark a busy node as down.',
   },
   {
     name: 'hint-quota-bytes',

@@ -200,14 +200,16 @@ describe('Config', () => {
     expect(Number(hardBytes)).to.be.above(new Config().number('proto-max-bulk-len'));
   });
 
-  it('documents every directive and its default in conf/redynamo.conf', () => {
+  it('documents every directive with its summary and default in conf/redynamo.conf', () => {
     const file = join(root, 'conf', 'redynamo.conf');
     const text = readFileSync(file, 'utf8');
     const config = loadConfigText(text);
-    const paragraphs = text.split('\n\n');
-    for (const { name, default: value, mutable = false } of directives) {
-      const line = new RegExp(`^(# )?${name} `, 'm');
-      const about = paragraphs.find((paragraph) => line.test(paragraph));
+    const paragraphs = text.trimEnd().split('\n\n');
+    for (const { name, default: value, mutable = false, summary } of directives) {
+      const lastLine = new RegExp(`\\n(# )?${name} .*$`);
+      const about = paragraphs.find((paragraph) => lastLine.test(paragraph));
+      const comment = about?.replaceAll('\n# ', ' ').slice('# '.length);
+      expect(comment?.slice(0, summary.length), name).to.equal(summary);
       expect(about?.includes('CONFIG SET may change'), name).to.equal(mutable);
       const effective = name === 'dir' ? resolve(value) : value;
       expect(config.text(name), name).to.equal(effective);
