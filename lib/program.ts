@@ -12,8 +12,8 @@ import { parseCommandLine } from './server/config/command-line.ts';
 import { ConfReader } from './server/config/conf-reader.ts';
 import { rewriteConfFile } from './server/config/conf-writer.ts';
 import { Config, ConfigError } from './server/config/config.ts';
-import { directives } from './server/config/directives.ts';
 import { unknownVariables } from './server/config/environment.ts';
+import { formatHelp } from './server/config/help.ts';
 import type { CompilerPacing } from './server/launch/compiler-pacing.ts';
 import {
   reportStartupResult,
@@ -43,32 +43,11 @@ const stopTimeoutMs = 9000;
  */
 let fileLog: Log | undefined;
 
-function help(): string {
-  const width = 2 + Math.max(...directives.map(({ name }) => name.length));
-  const rows = directives.map(({ name, default: value, summary }) => {
-    const defaultText = value === '' ? '' : ` (${value})`;
-    return `  --${name.padEnd(width)}${summary}${defaultText}`;
-  });
-  return `redynamo ${version}: Amazon's Dynamo behind the Redis protocol
-
-Usage: redynamo [file.conf] [--directive value ...] [-]
-       redynamo COMMAND [-h host] [-p port] [option ...]
-
-The first form starts a server. The second operates a running ring; see 'redynamo help'.
-Commands: ${toolCommandNames.join(', ')}
-
-A directive on the command line wins over the file; - reads more of them from standard input.
-The variable REDYNAMO_NODE_NAME sets node-name, and so on. --NAME-file reads a value from a file.
-Defaults in parentheses.
-
-${rows.join('\n')}
-`;
-}
-
 function readConfig(args: readonly string[]): Config {
   const line = parseCommandLine(args);
   if (line.help || line.version) {
-    process.stdout.write(line.help ? help() : `redynamo ${version}\n`);
+    const topic = { version, toolCommands: toolCommandNames, listsAll: line.listsAll };
+    process.stdout.write(line.help ? formatHelp(topic) : `redynamo ${version}\n`);
     process.exit(0);
   }
   const config = new Config();

@@ -4,6 +4,7 @@ import { commandTable } from '../../lib/commands/dispatch/table.ts';
 import type { CommandGroup } from '../../lib/commands/metadata/command-metadata.ts';
 import { errorPrefixes } from '../../lib/commands/protocol/error-prefixes.ts';
 import { directives } from '../../lib/server/config/directives.ts';
+import { directiveTitles, withSizeUnits } from '../../lib/server/config/help.ts';
 import { unsupportedDirectives } from '../../lib/server/config/redis-directives.ts';
 import {
   commandSpeedSection,
@@ -73,28 +74,11 @@ function errorSection(): string {
     .join('\n\n');
 }
 
-/** Headings of the directive list, keyed by the first directive under each heading. */
-const directiveTitles: { readonly [first: string]: string } = {
-  bind: 'Clients',
-  dir: 'Data, memory and logging',
-  'proto-max-bulk-len': 'Limits and diagnostics',
-  'node-name': 'Ring and replication',
-};
-
-/** Formats byte counts with configuration units, such as `1gb` for 1073741824. */
-function formatSizes(value: string): string {
-  return value.replaceAll(/\d{7,}/g, (digits) => {
-    const megabytes = Number(digits) / 2 ** 20;
-    if (!Number.isInteger(megabytes)) return digits;
-    return megabytes % 1024 === 0 ? `${megabytes / 1024}gb` : `${megabytes}mb`;
-  });
-}
-
 function directiveSection(): string {
   return directives
     .map(({ name, default: value, summary, mutable }) => {
       const notes = [
-        value === '' ? 'empty' : `\`${formatSizes(value)}\``,
+        value === '' ? 'empty' : `\`${withSizeUnits(value)}\``,
         ...(mutable ? ['CONFIG SET'] : []),
       ];
       const title = directiveTitles[name];

@@ -12,12 +12,14 @@ import {
 } from '../support/server-process.ts';
 
 describe('the server process', () => {
-  it('prints every directive for --help, and its version for --version', async () => {
+  it('prints the common options for --help, the others for --help all, and its version for --version', async () => {
     const help = await runRedynamo('--help');
     expect(help).to.include({ code: 0, stderr: '' });
     expect(help.stdout)
       .to.match(/Usage: redynamo/)
-      .and.match(/--appendfsync/);
+      .and.match(/--appendfsync/)
+      .and.not.match(/--sibling-limit/);
+    expect((await runRedynamo('--help', 'all')).stdout).to.match(/--sibling-limit/);
     const version = await runRedynamo('--version');
     expect(version).to.include({ code: 0, stderr: '' });
     expect(version.stdout).to.match(/^redynamo \d+\.\d+\.\d+\n$/);

@@ -9,6 +9,8 @@ import { ConfigError, isDirectiveName } from './config.ts';
 
 export interface CommandLine {
   readonly help: boolean;
+  /** True for `--help all`. */
+  readonly listsAll: boolean;
   readonly version: boolean;
   readonly file: string | undefined;
   /**
@@ -29,6 +31,7 @@ export function parseCommandLine(
 ): CommandLine {
   // Short flags count only as the first argument. Anywhere else, `-v` could be a password.
   const help = args.includes('--help') || args[0] === '-h';
+  const listsAll = help && args.at(-1)?.toLowerCase() === 'all';
   const version = args.includes('--version') || args[0] === '-v';
   const directives: [string, string[]][] = [];
   let file: string | undefined;
@@ -43,7 +46,7 @@ export function parseCommandLine(
     else if (file === undefined) file = arg;
     else throw new ConfigError(`unexpected argument '${arg}'; try --help`);
   }
-  return { help, version, file, standardInput, directives };
+  return { help, listsAll, version, file, standardInput, directives };
 }
 
 /**
