@@ -5,10 +5,17 @@
 #   prepare.sh install  install the development dependencies if they are missing
 #   prepare.sh run      before a start: build, use an existing build, or install and build
 has_compiler() { [ -d node_modules/typescript ]; }
-install() { has_compiler || npm ci --include=dev --no-dry-run --no-audit --no-fund >&2; }
+install() {
+  if has_compiler; then return; fi
+  echo 'Installing the dependencies. This happens once, and takes about a minute.' >&2
+  npm ci --include=dev --no-dry-run --no-audit --no-fund >&2
+}
 if [ "$1" = install ]; then install; exit; fi
 if [ "$1" = run ] && [ ! -f dist/main.js ]; then install || exit; fi
-if has_compiler; then exec npm run --silent build; fi
+if has_compiler; then
+  if [ "$1" = run ]; then echo 'Building the server.' >&2; fi
+  exec npm run --silent build
+fi
 if [ "$1" = run ]; then exit; fi
 if [ "$npm_config_global" != true ]; then
   echo 'redynamo is not built, because the development dependencies are missing. Run: npm ci && npm prune --omit=dev' >&2

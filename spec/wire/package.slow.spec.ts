@@ -70,8 +70,11 @@ describe('the npm package', () => {
     expect(bare, 'without the compiler').to.include({ code: 0, stdout: '' });
     expect(bare.stderr).to.match(notBuilt);
     const start = ['npm', 'start', '--silent', '--prefix', checkout, '--', '--version'];
-    const started = await runOrFail('env', `PATH=${await fakeInstaller()}`, ...start);
-    expect(started, 'npm start in a fresh clone').to.match(/^redynamo \d/);
+    const started = await run('env', [`PATH=${await fakeInstaller()}`, ...start]);
+    expect(started.stdout, `npm start in a fresh clone: ${started.stderr}`).to.match(
+      /^redynamo \d/,
+    );
+    expect(started.stderr).to.match(/^Installing the dependencies.*\nBuilding the server/);
     unlinkSync(join(checkout, 'node_modules'));
     const packed = await runOrFail('env', `PATH=${await fakeInstaller()}`, 'npm', 'pack', checkout);
     writeFileSync(join(folder, 'package.json'), '{}');
