@@ -112,7 +112,7 @@ describe('README and docs', () => {
 
   it('every npm script mentioned in the documentation exists', () => {
     const named = pages.flatMap((page) =>
-      [...read(page).matchAll(/npm run ([a-z:]+)/g)].map((match) => match[1] ?? ''),
+      [...read(page).matchAll(/npm run ([a-z:-]+)/g)].map((match) => match[1] ?? ''),
     );
     expect(named).to.not.deep.equal([]);
     for (const name of named) expect(Object.keys(manifest.scripts)).to.include(name);

@@ -82,6 +82,7 @@ const workloads = {
   workers: simulateWorkers,
 } as const;
 type WorkloadKind = keyof typeof workloads;
+export const workloadKinds = Object.keys(workloads) as readonly WorkloadKind[];
 type BaseKind = PlanSizeName | 'changing' | WorkloadKind | LinearKind;
 export type PlanKind = BaseKind | `unfenced-${BaseKind}`;
 
@@ -92,7 +93,7 @@ const linearKinds: readonly LinearKind[] = [
 const baseKinds: readonly BaseKind[] = [
   ...(Object.keys(planSizes) as PlanSizeName[]),
   'changing',
-  ...(Object.keys(workloads) as WorkloadKind[]),
+  ...workloadKinds,
   ...linearKinds,
 ];
 

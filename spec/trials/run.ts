@@ -16,43 +16,12 @@
  */
 
 import { exitWithUsageError, parseOptions } from '../support/script-options.ts';
-import { beyondMemoryTrials } from './beyond-memory.ts';
-import { clusterClientsTrial } from './cluster-clients.ts';
+import { allTrials } from './catalogue.ts';
 import { allFaults } from './faults/catalogue.ts';
 import { runFaults, type SuiteOptions } from './faults/suite.ts';
-import { growTrial } from './grow.ts';
-import { healTrial } from './heal.ts';
-import { jobTrials } from './jobs.ts';
-import { largeHashTrials } from './large-hash.ts';
-import { leaderboardTrials } from './leaderboard.ts';
-import { fencingTrials, linearizabilityTrials } from './linearizability.ts';
-import { migrationTrials } from './migration.ts';
-import { soakTrial } from './months.ts';
-import { partitionTrial } from './partition.ts';
-import { rebuildTrial } from './refill.ts';
-import { replaceTrial } from './replace.ts';
-import { resizeTrial } from './resize.ts';
-import { steadyStateTrials } from './steady-state.ts';
 import { type Trial, TrialReport } from './trial.ts';
 import { missingPrerequisites, TrialHarness } from './trial-harness.ts';
-import { twoOperatorsTrial } from './two-operators.ts';
-import { zonesTrial } from './zones.ts';
 
-const trials: readonly Trial[] = [
-  ...[
-    growTrial,
-    resizeTrial,
-    replaceTrial,
-    rebuildTrial,
-    healTrial,
-    zonesTrial,
-    partitionTrial,
-    twoOperatorsTrial,
-    clusterClientsTrial,
-  ],
-  ...[soakTrial, ...steadyStateTrials, ...jobTrials, ...linearizabilityTrials, ...fencingTrials],
-  ...[...beyondMemoryTrials, ...largeHashTrials, ...leaderboardTrials, ...migrationTrials],
-];
 /** Maps former trial names to the trials that replaced them. */
 const aliases: Readonly<Record<string, string>> = {
   counters: 'as-one-redis-healthy',
@@ -94,8 +63,8 @@ function parsePositive(option: 'minutes' | 'rate' | 'pairs'): number | undefined
 async function runSelected(): Promise<boolean> {
   const fault = values['as-one-redis'];
   const [first, ...rest] = fault === undefined ? positionals : [`as-one-redis-${fault}`];
-  const trial = trials.find(({ name }) => name === (aliases[first ?? ''] ?? first));
-  if (trial === undefined && first === undefined) return list('trial', trials);
+  const trial = allTrials.find(({ name }) => name === (aliases[first ?? ''] ?? first));
+  if (trial === undefined && first === undefined) return list('trial', allTrials);
   if (trial !== undefined) return runTrial(trial);
   if (values.list) return list('faults', allFaults);
   const names = first === 'faults' ? rest : positionals;
@@ -126,6 +95,6 @@ async function runTrial({ name, summary, fixtures, run }: Trial): Promise<boolea
   }
   await harness.close();
   const seconds = ((performance.now() - startMs) / 1000).toFixed(0);
-  console.log(`${name}: ${report.violations} checks failed, ${seconds} s`);
+  console.log(`${name}: ${report.checks} checks, ${report.violations} failed, ${seconds} s`);
   return report.violations === 0;
 }

@@ -22,7 +22,12 @@ export interface TrialOptions {
 
 /** Prints results as they arrive and counts failed checks, which cause exit status 1. */
 export class TrialReport {
+  #checks = 0;
   #violations = 0;
+
+  get checks(): number {
+    return this.#checks;
+  }
 
   get violations(): number {
     return this.#violations;
@@ -34,6 +39,7 @@ export class TrialReport {
 
   /** Records a check. `found` is printed whether it passes or fails. */
   check(passed: boolean, rule: string, found: unknown = ''): void {
+    this.#checks += 1;
     if (!passed) this.#violations += 1;
     console.log(`${passed ? 'kept    ' : 'BROKEN  '}${rule}${found === '' ? '' : `: ${found}`}`);
   }
