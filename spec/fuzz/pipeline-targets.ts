@@ -183,7 +183,7 @@ export const pipelineTargets: readonly FuzzTarget[] = [
   },
   codecTarget('pop', {
     values: [0, 1, 9].map(popOf),
-    write: encodePop,
+    write: (pop) => encodePop(pop),
     read: (body) => readPop(new ByteReader('a pop', body)),
     errors,
     sized: popOf,
