@@ -78,7 +78,7 @@ function createMutantParts(): readonly Part[] {
 }
 
 export const parts: readonly Part[] = [
-  createUpgradePart('data', 'spec/wire/upgrade.spec.ts'),
+  createUpgradePart('data', 'spec/wire/upgrade.slow.spec.ts'),
   createUpgradePart('rolling', 'spec/wire/rolling-upgrade.slow.spec.ts'),
   createUpgradePart('simulated', 'spec/sim/upgrades.spec.ts'),
   createPart(trials, 'packages', 'spec/release/packages.ts'),

@@ -566,7 +566,7 @@ export const fencingMutants: readonly Mutant[] = [
   {
     name: 'transfer-fails-over',
     why: 'a transfer continues on a node that lacks its state',
-    spec: 'spec/commands/dump/piecewise.spec.ts',
+    spec: 'spec/commands/dump/piecewise.slow.spec.ts',
     edits: [
       {
         file: 'lib/replication/pipeline/requests/transaction-request.ts',
