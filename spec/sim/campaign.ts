@@ -2,11 +2,13 @@
  * Runs many simulator seeds, with one worker per core. Workers are separate processes because a
  * mutant needs modified source files: a copy of lib/ and spec/ in a temporary directory.
  */
-import { type ChildProcess, fork } from 'node:child_process';
+import { type ChildProcess, execFile, fork } from 'node:child_process';
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
+import { promisify } from 'node:util';
 import { build } from 'esbuild';
-import { root, typeScriptNodeArgs } from '../support/root.ts';
+import { root } from '../support/root.ts';
 import { applyMutant } from './apply-mutant.ts';
 import { isOfKind, type PlanKind } from './kinds.ts';
 import type { SimOutcome } from './simulate.ts';
@@ -44,22 +46,47 @@ export interface WorkerReport extends Omit<SimOutcome, 'counts'> {
 }
 
 const workerPath = 'spec/sim/worker.ts';
+const minLongCampaignRuns = 100;
+/** Each worker has at most one core and allocates gigabytes of short-lived objects. */
+const workerFlags = [
+  '--single-threaded-gc',
+  '--max-semi-space-size=64',
+  '--no-allocation-site-pretenuring',
+  '--always-sparkplug',
+  '--enable-source-maps',
+];
 
-/** Most mutants are detected in less time than the workers would take to load their modules. */
-async function bundleWorker(directory: string): Promise<string> {
-  const outfile = join(directory, 'spec/sim/worker.mjs');
+/**
+ * Bundles the worker as scripts/bundle.sh does the server. It then starts at once, and needs about a
+ * sixth less CPU time per run.
+ */
+async function bundleWorker(directory: string, outfile: string): Promise<void> {
+  const entry = join(directory, workerPath);
   await build({
-    entryPoints: [join(directory, workerPath)],
+    entryPoints: [entry],
     outfile,
     bundle: true,
+    sourcemap: true,
     packages: 'external',
     external: ['#console-files'],
     platform: 'node',
-    format: 'esm',
+    format: 'cjs',
     target: 'node20',
+    define: { 'import.meta.dirname': JSON.stringify(dirname(entry)) },
     logLevel: 'error',
   });
-  return outfile;
+}
+
+/** This takes a few seconds, which only a long campaign recovers. */
+async function renamePrivateMembers(outfile: string): Promise<void> {
+  await promisify(execFile)(process.execPath, [join(root, 'scripts/rename-private.mjs'), outfile]);
+}
+
+/** The bundle must lie within the package, so that its imports resolve. */
+function createBundleDirectory(directory: string): string {
+  const cache = join(directory, '.cache');
+  mkdirSync(cache, { recursive: true });
+  return mkdtempSync(join(cache, 'sim-'));
 }
 
 /** Returns the first line of the first failure, which may span many lines. */
@@ -87,13 +114,17 @@ export class Campaign {
     const startMs = performance.now();
     const { mutant, runs, workers = availableParallelism() } = this.#options;
     const mutated = mutant === undefined ? undefined : await applyMutant(mutant);
+    const directory = mutated?.directory ?? root;
+    const bundleDirectory = createBundleDirectory(directory);
     try {
-      const directory = mutated?.directory ?? root;
-      const entry = mutated ? await bundleWorker(directory) : join(directory, workerPath);
+      const entry = join(bundleDirectory, 'worker.cjs');
+      await bundleWorker(directory, entry);
+      if (mutant === undefined && runs >= minLongCampaignRuns) await renamePrivateMembers(entry);
       const length = Math.min(runs, workers);
       await Promise.all(Array.from({ length }, () => this.#runWorker(directory, entry, onOutcome)));
     } finally {
       for (const worker of this.#workers) worker.kill();
+      rmSync(bundleDirectory, { recursive: true });
       await mutated?.remove();
     }
     return {
@@ -111,11 +142,7 @@ export class Campaign {
     entry: string,
     onOutcome: (outcome: SimOutcome) => void,
   ): Promise<void> {
-    const worker = fork(entry, {
-      cwd: directory,
-      // Each worker has at most one core and allocates gigabytes of short-lived objects.
-      execArgv: ['--single-threaded-gc', '--max-semi-space-size=64', ...typeScriptNodeArgs],
-    });
+    const worker = fork(entry, { cwd: directory, execArgv: workerFlags });
     this.#workers.push(worker);
     return new Promise((resolve, reject) => {
       let running: number | undefined;
