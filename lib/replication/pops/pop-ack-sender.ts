@@ -15,8 +15,11 @@ import type { PeerCallDeps } from '../quorum/deps.ts';
 import { encodePopAcks, encodeRelayedPopAcks } from './pop-messages.ts';
 
 const retryDelayMs = 100;
-/** Shorter than the usual wait of a lazy message, since a crash meanwhile delivers the element again. */
-const maxDelayMs = 10;
+/**
+ * Shorter than the usual wait of a lazy message. Until an owner has stored the acknowledgement, a crash
+ * delivers the element again, so this leaves half of the documented 10 ms for the trip and the write.
+ */
+const maxDelayMs = 5;
 
 interface AckBatch {
   readonly numbers: readonly number[];
