@@ -60,6 +60,8 @@ const groupRows = 750;
 const unlistedRows = 50;
 /** Bounds the size of a group if its keys turn out to be larger than the earlier ones. */
 const minAssumedRows = 10;
+/** A deleted key with this many tombstones is probably a queue, and will be emptied again. */
+const minCostlyTombstones = 100;
 
 /**
  * Interval between sweeps for orphaned chunks, and their minimum age. Writing a snapshot takes only
@@ -72,7 +74,7 @@ const maxExpiredKeys = 10_000;
 
 /**
  * The rows that a cleanup has kept: none, only tombstones, or others too. Tombstones outlive their key
- * if they cancel counters.
+ * if they cancel counters or requeues.
  */
 type Remainder = 'empty' | 'tombstones' | 'others';
 /** `unfinished` means that not all rows were examined. */
@@ -89,7 +91,7 @@ export class DeadElementCleaner {
   readonly #bulkCleanups: BulkCleanupQueue;
   /** Limits concurrent work on keys being purged, which arrive by the thousand. */
   readonly #gate = new WeightedSemaphore(groupRows);
-  /** Keys that still had elements after a bulk cleanup. */
+  /** Keys that still had elements after a bulk cleanup, or when they were due to be purged. */
   readonly #withSurvivors: RecordKey[] = [];
   /** Expired collections whose elements may still count as data. Undefined if any of them may. */
   #expired: RecordKey[] | undefined;
@@ -224,6 +226,7 @@ export class DeadElementCleaner {
       const outcome = await this.#removeFirstPages(meta);
       if (outcome === 'empty') await this.onCleared(meta);
       else if (outcome === 'others') await report(meta);
+      else if (outcome === 'tombstones') await this.#cacheIfCostly(meta);
     });
     if (isStopped()) return;
     for (const meta of this.#withSurvivors.splice(0)) await report(meta);
@@ -233,6 +236,16 @@ export class DeadElementCleaner {
       if (!this.#isSingleNode()) await this.#removeFirstPages(meta);
     });
     if (!isStopped()) await this.#removeOrphanedChunks();
+  }
+
+  /** A cached collection needs no scan when it is emptied again (element-tracker.ts). */
+  async #cacheIfCostly(meta: RecordKey): Promise<void> {
+    const { rows, elements } = this.#replica;
+    if ((rows.elementNames.countOf(meta) ?? 0) < minCostlyTombstones) return;
+    await rows.withKeys([meta], (find) => {
+      const row = find(meta);
+      elements.collections.loadInBackground(meta, row && nonEmpty(row));
+    });
   }
 
   async #loadHidden(meta: RecordKey): Promise<void> {
@@ -305,9 +318,13 @@ export class DeadElementCleaner {
    * to a bulk cleanup.
    */
   async cleanKey(meta: RecordKey): Promise<boolean> {
-    const remove = async (): Promise<boolean> =>
-      !this.#bulkCleanups.has(meta) && (await this.#removeFirstPages(meta)) === 'empty';
-    return this.#withLimit(meta, remove);
+    return this.#withLimit(meta, async () => {
+      if (this.#bulkCleanups.has(meta)) return false;
+      const outcome = await this.#removeFirstPages(meta);
+      // The reaper would wait forever for a row that only a reconciliation can supersede.
+      if (outcome === 'others') this.#withSurvivors.push(copyRecordKey(meta));
+      return outcome === 'empty';
+    });
   }
 
   #withLimit<T>(meta: RecordKey, work: () => Promise<T>): Promise<T> {

@@ -9,6 +9,7 @@ import type { Random } from '../../../base/runtime/interfaces.ts';
 import {
   compareVersions,
   coversDot,
+  type Dot,
   type VersionVector,
 } from '../../../model/causal/version-vector.ts';
 import { elementKinds, isChunkKey } from '../../engine/element-keys.ts';
@@ -331,7 +332,8 @@ export class ElementTracker {
       enqueue(this.#trimmed, recordKey);
     if (hadElements && !sameGeneration) {
       this.onCollectionDeleted(recordKey, kind);
-      enqueue(this.#cleared, recordKey);
+      if (!this.#keepsAllRows(recordKey, previous as Buffer, row))
+        enqueue(this.#cleared, recordKey);
     }
     const { directory } = this.collections.indexes;
     if (directory.size > 0 && (row === undefined || (hadElements && !sameGeneration)))
@@ -350,6 +352,21 @@ export class ElementTracker {
     // A string or tombstone can supersede cached elements even if this node never received their
     // collection's metadata.
     if (hadElements || row !== undefined) this.collections.metaChanged(recordKey, row);
+  }
+
+  /**
+   * True if the end of a collection neither supersedes a row nor hides an element. A queue that keeps
+   * its tombstones ends whenever it is empty, and scanning them each time would take quadratic time.
+   */
+  #keepsAllRows(meta: RecordKey, previous: Buffer, row: Buffer | undefined): boolean {
+    const collection = row && this.collections.peek(meta);
+    if (row === undefined || collection === undefined) return false;
+    if (collection.size > 0 && storedCollectionKind(row) === 0) return false;
+    const [before, after] = [versionVectorIn(previous), versionVectorIn(row)];
+    const { seen } = collection;
+    const supersedesMore = (dot: Dot): boolean =>
+      !coversDot(before, dot) && seen.some(({ actor }) => actor === dot.actor);
+    return !after.some(supersedesMore) && seen.some((dot) => !coversDot(after, dot));
   }
 }
 
