@@ -4,7 +4,8 @@ import { ByteReader, CodecError } from '../../lib/base/byte-reader.ts';
 import { ByteWriter } from '../../lib/base/byte-writer.ts';
 import { emptyBytes } from '../../lib/base/bytes.ts';
 import { StoreError } from '../../lib/base/errors.ts';
-import { plainSibling, siblingKind } from '../../lib/model/causal/record.ts';
+import { counterOf } from '../../lib/model/causal/counter-merge.ts';
+import { emptyRecord, plainSibling, siblingKind } from '../../lib/model/causal/record.ts';
 import {
   decodeLeaseRequest,
   encodeLeaseRequest,
@@ -35,6 +36,10 @@ import {
 import type { LeafQuery } from '../../lib/replication/reads/leaf-checks.ts';
 import { decodeLeafQueries } from '../../lib/replication/reads/leaf-checks.ts';
 import { decodeCommits, encodeCommit } from '../../lib/replication/replicator/commit-messages.ts';
+import {
+  createPopTombstone,
+  findPopTombstone,
+} from '../../lib/replication/transactions/pop-tombstones.ts';
 import { readMark, withMark } from '../../lib/storage/records/provisional-mark.ts';
 import { encodeForwardedRequests, rowOf } from '../replication/pipeline/pipeline-harness.ts';
 import {
@@ -85,6 +90,8 @@ const commands = {
   policy: quorumPolicy(false, 'owner'),
   traits: { overwrites: true },
 };
+
+const poppedValue = plainSibling({ actor: 1000, timestamp: 5 }, Buffer.from('job'));
 
 function popOf(count: number): PopEntry {
   const elements = generateArray(count, (index) => ({ name: `${index}`, value: 'job' }));
@@ -188,6 +195,23 @@ export const pipelineTargets: readonly FuzzTarget[] = [
     errors,
     sized: popOf,
   }),
+  {
+    name: 'pop tombstone',
+    corpus: [undefined, counterOf(poppedValue)].map(
+      (counter) =>
+        createPopTombstone(
+          poppedValue.dot,
+          counter ? { ...poppedValue, counter } : poppedValue,
+          1,
+          emptyRecord,
+        ).bytes,
+    ),
+    errors: [CodecError, StoreError],
+    read: (bytes) => {
+      const siblings = [{ ...poppedValue, kind: siblingKind.tombstone, bytes }];
+      return findPopTombstone({ vv: [poppedValue.dot], siblings }, 1, emptyRecord);
+    },
+  },
   codecTarget('pop receipt', {
     values: [0, 4000].map((delayMs) => ({ number: 7, recordKey: sampleRecordKey(1), delayMs })),
     write: encodePopReceipt,

@@ -87,13 +87,7 @@ export class RegionClients {
     const random = this.#random;
     const key = `${random.pick(typeNames)}:${random.below(2)}`;
     const name = `i${this.#next++}`;
-    const write: Write = { region, outcome: 'uncertain', atMs: Number.POSITIVE_INFINITY };
-    const run = async (...commands: readonly string[]): Promise<unknown> => {
-      const reply = await send(...commands);
-      write.outcome = outcomeOf(reply);
-      write.atMs = this.#nowMs();
-      return reply;
-    };
+    const { run, write } = this.#startWrite(region, send);
     const add = (to: string): Promise<unknown> => {
       this.#items.set(name, { key: to, added: write, removals: [] });
       return run(fill(types[typeOf(to)].add, to, name));
@@ -159,6 +153,29 @@ export class RegionClients {
       () => run(`SET brief:${name} x PX 500`),
     ];
     return random.pick(operations)();
+  }
+
+  /** Pops from every collection, without waiting for the replies, which a fault may then lose. */
+  popFromAll(region: number, node: number, send: Send): Promise<unknown> {
+    const keys = Object.keys(pops).flatMap((type) => [0, 1, 'deleted'].map((n) => `${type}:${n}`));
+    return Promise.all(
+      keys.map((key) => {
+        const { run, write } = this.#startWrite(region, send);
+        return this.#pop(key, node, write, run);
+      }),
+    );
+  }
+
+  /** `run` sends the commands of the write, and records its outcome. */
+  #startWrite(region: number, send: Send): { write: Write; run: Send } {
+    const write: Write = { region, outcome: 'uncertain', atMs: Number.POSITIVE_INFINITY };
+    const run = async (...commands: readonly string[]): Promise<unknown> => {
+      const reply = await send(...commands);
+      write.outcome = outcomeOf(reply);
+      write.atMs = this.#nowMs();
+      return reply;
+    };
+    return { write, run };
   }
 
   async #remove(key: string, write: Write, send: Send, run: Send): Promise<void> {

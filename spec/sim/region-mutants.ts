@@ -13,6 +13,8 @@ function mutant(name: string, why: string, ...edits: readonly Edit[]): Mutant {
 
 const owners = 'replication/frontend/node-transactions.ts';
 const links = 'cluster/regions/region-links.ts';
+const elements = 'replication/transactions/key-elements.ts';
+const popTombstones = 'replication/transactions/pop-tombstones.ts';
 const stream = 'replication/regions/region-stream.ts';
 
 export const regionMutants: readonly Mutant[] = [
@@ -60,6 +62,46 @@ export const regionMutants: readonly Mutant[] = [
     'replication/transactions/emptied-keys.ts',
     'owners.areSloppyWritesPending() || owners.isLinked()',
     'owners.areSloppyWritesPending()',
+  ]),
+  mutant('requeue-overrides', 'a requeue supersedes the removals of other regions', [
+    elements,
+    'if (tombstone !== undefined) return this.#undoPop(staged, name, value, tombstone);',
+    'if (tombstone !== undefined) return this.set(name, value) === undefined;',
+  ]),
+  mutant('requeue-other-pop', 'a requeue undoes the pop of another region', [
+    popTombstones,
+    'one.region === region',
+    'one.region !== region',
+  ]),
+  mutant('requeue-outlives-del', 'a requeued element survives a DEL that has not seen it', [
+    popTombstones,
+    'Math.max(popped.order, keyTimeOf',
+    'Math.max(dot.timestamp, keyTimeOf',
+  ]),
+  mutant('requeue-under-old-del', 'a DEL that an element has survived prevents its requeue', [
+    popTombstones,
+    "keyTimeOf(key, 'deleted') + 1",
+    '1',
+  ]),
+  mutant('requeue-after-removal', 'a requeue ignores a later removal of the same member', [
+    popTombstones,
+    'dot.timestamp > timestamp',
+    'dot.timestamp < timestamp',
+  ]),
+  mutant('requeue-revealed', 'emptying a collection reveals a requeued element', [
+    'replication/transactions/emptied-keys.ts',
+    'if (hasRequeue && owners.isLinked()) return undefined;',
+    '',
+  ]),
+  mutant('requeue-not-purged', 'the row of a deleted requeue is never purged', [
+    'replication/transactions/reconcile.ts',
+    '(collection.size > 0 || hasDeletedRequeue(staged))',
+    'collection.size > 0',
+  ]),
+  mutant('drain-without-tombstones', 'a drain leaves nothing that could stop a requeue', [
+    'replication/transactions/emptied-keys.ts',
+    'if (count <= maxIndividualRemovals && keepsElementTombstones(meta, owners)) return false;',
+    '',
   ]),
   mutant('drops-empty', 'a collection is deleted before its elements arrive', [
     'replication/transactions/emptied-keys.ts',

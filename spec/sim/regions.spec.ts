@@ -3,6 +3,7 @@
 import { expect } from 'chai';
 import { linkKinds } from '../../lib/cluster/regions/link-messages.ts';
 import { failedPeerCall } from '../../lib/cluster/transport/dialler.ts';
+import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import { decodeBatch, encodeBatch } from '../../lib/replication/regions/record-messages.ts';
 import type { CommittedRecord } from '../../lib/replication/replicator/commit-messages.ts';
 import { simulateRegions } from './regions.ts';
@@ -278,6 +279,162 @@ describe('linked regions', () => {
         expect(await on(a, 'FLUSHALL')).to.match(/^-UNAVAILABLE region b .*nothing was flushed/);
       });
       await everywhere('GET n', '1');
+    });
+  });
+
+  describe('when a pop is not acknowledged', () => {
+    const requeueMs = 4000;
+    const many = Array.from({ length: 1500 }, (_, at) => `y${at}`).join(' ');
+    beforeEach(() => start([2, 2], { directives: { 'request-timeout-ms': '500' } }));
+
+    /** The other owner never learns that the client has its reply, as if that had been lost. */
+    const losePop = async (region: number, command: string) => {
+      regions.at(region).droppedKinds.add(peerKinds.ackPops);
+      expect(`${await on(region, command)}`).to.match(/^x/);
+    };
+    const endRequeues = async () => {
+      await wait(requeueMs);
+      for (const { droppedKinds } of regions.rings) droppedKinds.clear();
+    };
+    const types = [
+      ['list', 'RPUSH key x', 'LPOP key', 'LREM key 0 x', 'LRANGE key 0 -1'],
+      ['set', 'SADD key x', 'SPOP key', 'SREM key x', 'SMEMBERS key'],
+      ['sorted set', 'ZADD key 1 x', 'ZPOPMIN key', 'ZREM key x', 'ZRANGE key 0 -1'],
+    ] as const;
+
+    for (const [type, add, pop, remove, read] of types) {
+      const removals = {
+        removes: [remove],
+        pops: [pop],
+        deletes: ['DEL key'],
+        drains: ['MULTI', read, 'DEL key', 'EXEC'],
+        'removes, before it deletes another,': [remove, add.replace('x', 'y'), 'DEL key'],
+      };
+
+      it(`requeue the element of a ${type} everywhere, even twice`, async () => {
+        await on(b, add, 'EXPIRE key 900');
+        for (const round of [1, 2]) {
+          await regions.sync();
+          await losePop(a, pop);
+          await endRequeues();
+          await regions.sync();
+          await everywhere(read, ['x']);
+          expect(await regions.total('elements_returned')).to.equal(round);
+        }
+        await on(b, remove);
+        await untilEmpty();
+      });
+
+      for (const [action, commands] of Object.entries(removals)) {
+        it(`do not keep the element of a ${type} that the other ${action} meanwhile`, async () => {
+          for (const isRequeuedFirst of [true, false]) {
+            await on(b, add);
+            await apart(async () => {
+              await on(b, ...commands);
+              await wait(20);
+              await losePop(a, pop);
+              if (!isRequeuedFirst) return;
+              await endRequeues();
+              expect(await on(a, read)).to.deep.equal(['x']);
+            });
+            await endRequeues();
+            await everywhere(read, []);
+            await everywhere('EXISTS key', 0);
+          }
+          await untilEmpty();
+        });
+      }
+
+      it(`requeue the element of a ${type} that both have popped in vain`, async () => {
+        await on(a, add);
+        await apart(async () => {
+          await losePop(a, pop);
+          await losePop(b, pop);
+        });
+        await endRequeues();
+        await wait(2000);
+        await everywhere(read, ['x']);
+      });
+    }
+
+    it('requeue an element although the other has removed the rest', async () => {
+      await on(a, 'RPUSH key x y');
+      await regions.sync();
+      await losePop(a, 'LPOP key');
+      await regions.sync();
+      expect(await on(b, 'MULTI', 'LRANGE key 0 -1', 'DEL key', 'EXEC')).to.deep.equal([['y'], 1]);
+      await endRequeues();
+      await everywhere('LRANGE key 0 -1', ['x']);
+    });
+
+    it('requeue an element that had survived a later DEL', async () => {
+      await on(b, 'SADD key old');
+      await apart(async () => {
+        await on(a, 'SADD key x');
+        await wait(20);
+        await on(b, 'DEL key');
+      });
+      await wait(2000);
+      await losePop(a, 'SPOP key');
+      await endRequeues();
+      await everywhere('SMEMBERS key', ['x']);
+    });
+
+    it('restore a score exactly, beside a concurrent increment', async () => {
+      await on(a, 'ZADD key 100 x', 'ZINCRBY key 10 x');
+      await apart(async () => {
+        await losePop(a, 'ZPOPMIN key');
+        await endRequeues();
+        await on(b, 'ZINCRBY key 1 x');
+      });
+      await everywhere('ZRANGEBYSCORE key 111 111', ['x']);
+    });
+
+    it('treat elements in chunks like the others', async () => {
+      await on(a, `RPUSH source x1 x2 ${many}`, 'COPY source key');
+      await apart(async () => {
+        await losePop(a, 'LPOP key 2');
+        await on(b, 'LREM key 0 x1');
+        await endRequeues();
+      });
+      await everywhere('LRANGE key 0 1', ['x2', 'y0']);
+      for (const region of [a, b]) {
+        regions.crash(region);
+        await regions.at(region).startAll();
+      }
+      await regions.untilStreaming();
+      await everywhere('LRANGE key 0 1', ['x2', 'y0']);
+    });
+
+    it('do not reveal a removed element when its collection in chunks is emptied', async () => {
+      await on(a, `RPUSH source x ${many}`, 'COPY source key', 'DEL source');
+      await apart(async () => {
+        await losePop(a, 'LPOP key');
+        await on(b, 'LREM key 0 x');
+        await endRequeues();
+      });
+      await on(b, 'LPOP key 1500');
+      await untilEmpty();
+    });
+
+    it('let an earlier SET in the other replace the requeued element', async () => {
+      await on(a, 'SADD key x');
+      await apart(async () => {
+        await on(b, 'SET key value');
+        await wait(20);
+        await losePop(a, 'SPOP key');
+        await endRequeues();
+      });
+      await wait(5000);
+      await everywhere('GET key', 'value');
+    });
+
+    it('do not bring back a member that was added and removed again', async () => {
+      await on(a, 'SADD key x');
+      await losePop(a, 'SPOP key');
+      await on(a, 'SADD key x', 'SREM key x');
+      await endRequeues();
+      await everywhere('EXISTS key', 0);
     });
   });
 

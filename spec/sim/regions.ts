@@ -68,6 +68,7 @@ class RegionRun {
   readonly #clients: RegionClients;
   /** The regions whose own nodes or links have had a fault. */
   readonly #faulty = new Set<number>();
+  readonly #pendingPops: Promise<unknown>[] = [];
   #survivors: readonly number[];
   #isLoading = true;
 
@@ -103,7 +104,7 @@ class RegionRun {
     await time.run(Promise.all([this.#injectFaults(), this.#injectFaults()]));
     if (this.#random.chance(0.25)) await this.#destroy(this.#random.below(rings.length));
     this.#isLoading = false;
-    await time.run(Promise.all(loops));
+    await time.run(Promise.all([...loops, ...this.#pendingPops]));
     for (const region of this.#survivors) await regions.at(region).startAll();
     await this.#checkConvergence();
     if (this.failures.length === 0 && this.#plan.checksReaping) await this.#checkReaping();
@@ -229,9 +230,15 @@ class RegionRun {
       regions.distanceMs += 300;
       return () => (regions.distanceMs -= 300);
     }
-    if (!ring.machines.every(({ isUp, paused }) => isUp && !paused)) return () => {};
+    const isWhole = (): boolean => ring.machines.every(({ isUp, paused }) => isUp && !paused);
+    if (!isWhole()) return () => {};
     this.#faulty.add(region);
     const down = kind === 'outage' ? ring.present : [node];
+    if ((kind === 'crash' || kind === 'outage') && random.chance(0.5)) {
+      await this.#popEverywhere(region, node);
+      // Another fault may have begun meanwhile.
+      if (!isWhole()) return () => {};
+    }
     this.#clients.onNodeFailure(region, down);
     if (kind === 'pause') {
       ring.pause(node);
@@ -253,6 +260,16 @@ class RegionRun {
     else if (kind === 'crash') ring.crash(node, 'process');
     else regions.crash(region);
     return () => Promise.all(down.map((one) => ring.start(one)));
+  }
+
+  /** Starts pops of the same elements in all regions, and returns while those on `node` are in flight. */
+  async #popEverywhere(region: number, node: number): Promise<void> {
+    this.#count('pops before a crash');
+    for (const one of this.#survivors) {
+      const at = one === region ? node : this.#random.pick(this.regions.at(one).present);
+      this.#pendingPops.push(this.#clients.popFromAll(one, at, this.#connect(one, at)));
+    }
+    await this.#sleep(this.#random.between(1, 8));
   }
 
   /** R7 and R8: only writes younger than the reported lag may be lost. */

@@ -6,7 +6,7 @@
 
 import type { Timestamp } from './hybrid-clock.ts';
 import type { Record } from './record.ts';
-import { joinVectors } from './version-vector.ts';
+import { type Dot, joinVectors } from './version-vector.ts';
 
 /** These IDs are stored on disk. A node's own actors are random 48-bit numbers. */
 const reservedActors = {
@@ -26,6 +26,14 @@ export function keyTimeOf({ vv }: Pick<Record, 'vv'>, name: KeyTime): Timestamp 
   return vv.find(({ actor }) => actor === reservedActors[name])?.timestamp ?? 0;
 }
 
+export function keyTimeDot(name: KeyTime, timestamp: Timestamp): Dot {
+  return { actor: reservedActors[name], timestamp };
+}
+
 export function withKeyTime({ vv, siblings }: Record, name: KeyTime, timestamp: Timestamp): Record {
-  return { vv: joinVectors(vv, [{ actor: reservedActors[name], timestamp }]), siblings };
+  return { vv: joinVectors(vv, [keyTimeDot(name, timestamp)]), siblings };
+}
+
+export function isKeyTime({ actor }: Dot, name: KeyTime): boolean {
+  return actor === reservedActors[name];
 }

@@ -147,6 +147,7 @@ function createOwnersView(
   return {
     ownActor: () => replica.actors.epoch,
     isLinked,
+    ownRegion: () => regions?.ownNumber(),
     gaplessUpTo: (recordKey) => (mayMissHints(recordKey) ? 0 : (regions?.gaplessUpTo() ?? 0)),
     reconcileAfter: (recordKey, timestamp) => regions?.reconcileAfter(recordKey, timestamp),
     areAllUp: ({ slot }) => countDown(ring.ownersOf(slot)) === 0 && !isLinked(),

@@ -422,12 +422,8 @@ function requeueElements(txn: Transaction, { popped, timestamp }: Contents): num
     const there = txn.elements(recordKey.db, recordKey.key, kind);
     const expires = expireAtMs !== 0 && !there.exists;
     if (expires && expireAtMs <= txn.nowMs) continue;
-    for (const { name, value } of elements) {
-      if (there.has(name)) continue;
-      there.set(name, value);
-      count += 1;
-    }
-    if (!expires) continue;
+    for (const { name, value } of elements) if (there.requeue(name, value, timestamp)) count += 1;
+    if (!(expires && there.exists)) continue;
     const expiry = { kind: 'expire', expireAtMs, condition: noExpireCondition } as const;
     txn.once(() => txn.coordinator.update(recordKey.db, recordKey.key, expiry));
   }

@@ -7,7 +7,7 @@
 
 import { emptyBytes } from '../../base/bytes.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
-import { keyTimeOf } from '../../model/causal/key-times.ts';
+import { isKeyTime, keyTimeOf } from '../../model/causal/key-times.ts';
 import {
   plainSibling,
   putCoveringAll,
@@ -17,9 +17,11 @@ import {
 import {
   type Actor,
   coversDot,
+  emptyVersionVector,
   joinVectors,
   type VersionVector,
 } from '../../model/causal/version-vector.ts';
+import { elementKinds } from '../../storage/engine/element-keys.ts';
 import { snapshotActor } from '../../storage/records/base-snapshots.ts';
 import { coversPacks, dotsOfPacks } from '../../storage/records/packed-elements.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
@@ -34,6 +36,8 @@ export interface KeyOwnersView {
   ownActor(): Actor;
   /** True if another region may write the keys. */
   isLinked(): boolean;
+  /** This region's number, or undefined if the ring has never been linked. */
+  ownRegion(): number | undefined;
   /** In a linked ring, a quorum has every acknowledged write up to this timestamp (rule: region gaps). */
   gaplessUpTo(recordKey: RecordKey): Timestamp;
   /** Like `reconcile`, once `gaplessUpTo` has reached the timestamp. */
@@ -59,6 +63,25 @@ export interface KeyOwnersView {
 /** Up to this many elements can be removed individually without delaying other clients. */
 export const maxIndividualRemovals = 1000;
 
+const kindsWithPops: readonly number[] = [
+  elementKinds.list,
+  elementKinds.set,
+  elementKinds.sortedSet,
+];
+
+/** True if another region may requeue an element that this one removes (rule: requeues between regions). */
+export function mayBeRequeuedElsewhere(kind: number, owners: KeyOwnersView | undefined): boolean {
+  return owners?.isLinked() === true && kindsWithPops.includes(kind);
+}
+
+/** True if the key's tombstone must leave those of its elements in force. Chunks have to be covered. */
+function keepsElementTombstones(meta: StagedRecord, owners: KeyOwnersView): boolean {
+  return (
+    mayBeRequeuedElsewhere(meta.visibleCollectionKind, owners) &&
+    meta.collection.snapshots.length === 0
+  );
+}
+
 /**
  * True if one tombstone covering all seen elements may replace `count` individual removals.
  * `owners` is undefined on a single node.
@@ -69,6 +92,7 @@ export function maySupersedeAllElements(
   count: number,
 ): boolean {
   if (owners === undefined) return true;
+  if (count <= maxIndividualRemovals && keepsElementTombstones(meta, owners)) return false;
   const { seen, snapshots } = meta.collection;
   const complete = completeWrites(meta, owners);
   if (seen.every((dot) => coversDot(complete, dot) || coversDot(meta.vv, dot))) return true;
@@ -107,13 +131,17 @@ export function mustDeleteIndividually(
 
 /**
  * Returns a tombstone that covers no element that this node may have missed, for a collection whose
- * elements were all removed individually. Returns undefined if the key must stay, because other nodes'
- * chunks are valid only while it references them.
+ * elements were all removed individually. Returns undefined if the key must stay until it is reconciled,
+ * as when it references other nodes' chunks, which are valid only while it does.
  */
 export function createOwnElementsTombstone(
   meta: StagedRecord,
   owners: KeyOwnersView,
 ): Record | undefined {
+  if (keepsElementTombstones(meta, owners)) return createKeyTombstone(meta, emptyVersionVector);
+  // Covering a tombstone alone would reveal the requeued value that it hides.
+  const hasRequeue = keyTimeOf({ vv: meta.elements }, 'deleted') > keyTimeOf(meta, 'deleted');
+  if (hasRequeue && owners.isLinked()) return undefined;
   const complete = completeWrites(meta, owners);
   if (!meta.collection.snapshots.every((dot) => coversDot(complete, dot))) return undefined;
   return createKeyTombstone(meta, complete);
@@ -133,10 +161,9 @@ function completeWrites(meta: StagedRecord, owners: KeyOwnersView): VersionVecto
   if (!owners.quorumsOverlap(meta.recordKey)) return owned;
   if (!owners.isLinked()) return snapshots.length > 0 ? joinVectors(owned, snapshots) : owned;
   const upTo = owners.gaplessUpTo(meta.recordKey);
-  return joinVectors(
-    owned,
-    seen.filter(({ timestamp }) => timestamp <= upTo),
-  );
+  // The dot of a requeued value is older than its write, and covering it would count as a DEL.
+  const arrived = seen.filter((dot) => dot.timestamp <= upTo && !isKeyTime(dot, 'deleted'));
+  return joinVectors(owned, arrived);
 }
 
 /**

@@ -20,8 +20,8 @@ import {
   type CounterContext,
   counterTombstone,
 } from '../../model/causal/counter-writes.ts';
-import { timestampFromMs } from '../../model/causal/hybrid-clock.ts';
-import { withKeyTime } from '../../model/causal/key-times.ts';
+import { type Timestamp, timestampFromMs } from '../../model/causal/hybrid-clock.ts';
+import { keyTimeOf, withKeyTime } from '../../model/causal/key-times.ts';
 import {
   emptyRecord,
   plainSibling,
@@ -84,9 +84,17 @@ import {
   createOwnElementsTombstone,
   type KeyOwnersView,
   maxIndividualRemovals,
+  mayBeRequeuedElsewhere,
   maySupersedeAllElements,
 } from './emptied-keys.ts';
 import type { PackDraft } from './pack-draft.ts';
+import {
+  createPopTombstone,
+  findPopTombstone,
+  type PopTombstone,
+  undoPop,
+  wasRemovedAfter,
+} from './pop-tombstones.ts';
 import { dropEmptyWinningCollection } from './reconcile.ts';
 import { overrideSnapshotElement } from './snapshot-overrides.ts';
 
@@ -154,6 +162,7 @@ export class KeyElements {
   readonly #known: Collection | undefined;
   #isNew = false;
   #isCreationReported = false;
+  #isPopping = false;
 
   /** Throws WRONGTYPE if the key holds another type. */
   constructor(key: OpenKey, kind: ElementKind, changes: TransactionChanges) {
@@ -444,7 +453,7 @@ export class KeyElements {
     }
     staged.isPacked ||=
       packedRecord(collection.packs, elementKinds[this.kind], name) !== emptyRecord;
-    const tombstone = removed && ((issued: Dot): Sibling => counterTombstone(issued, removed));
+    const tombstone = removed && ((issued: Dot): Sibling => this.#tombstoneOf(issued, removed));
     const record =
       dot === undefined
         ? overrideSnapshotElement(staged, collection, true, tombstone, mayBeChunked || undefined)
@@ -457,6 +466,13 @@ export class KeyElements {
     else if (!isContended && collection.watermark.deadUpTo > deadUpTo)
       this.#coverGone(collection.watermark);
     return before.value;
+  }
+
+  #tombstoneOf(dot: Dot, removed: Sibling): Sibling {
+    const region = this.#isPopping ? this.#changes.ringOwners()?.ownRegion() : undefined;
+    return region === undefined
+      ? counterTombstone(dot, removed)
+      : createPopTombstone(dot, removed, region, this.#meta);
   }
 
   /**
@@ -474,9 +490,10 @@ export class KeyElements {
     const { recordKey } = this.#meta;
     const context = this.#changes.counterContext(recordKey);
     if (!context.mayHaveUnseenWriters() || !context.isEnabled()) return false;
-    // No region removes elements in bulk, so only the expiry of a field rewrites one.
-    if (this.#isLinked()) return this.kind === 'hash';
-    return this.#changes.ringOwners()?.mayMissWrites(recordKey) === true;
+    const owners = this.#changes.ringOwners();
+    if (!this.#isLinked()) return owners?.mayMissWrites(recordKey) === true;
+    // No region removes elements in bulk, so only a field's expiry or a requeue rewrites one.
+    return this.kind === 'hash' || mayBeRequeuedElsewhere(elementKinds[this.kind], owners);
   }
 
   #isLinked(): boolean {
@@ -701,10 +718,45 @@ export class KeyElements {
   /** Records that `elements` are being popped for the client. `remove` performs the removal. */
   pop(elements: readonly Element[], remove: () => void): void {
     const { kind, expireAtMs } = this;
-    this.#changes.recordPop(
-      { recordKey: this.#meta.recordKey, kind, elements, expireAtMs },
-      remove,
-    );
+    this.#isPopping = true;
+    try {
+      this.#changes.recordPop(
+        { recordKey: this.#meta.recordKey, kind, elements, expireAtMs },
+        remove,
+      );
+    } finally {
+      this.#isPopping = false;
+    }
+  }
+
+  /** Puts back an element that was popped at this time. Returns true if that makes it visible. */
+  requeue(name: string, value: string, poppedAt: Timestamp): boolean {
+    if (this.has(name)) return false;
+    const region = this.#changes.ringOwners()?.ownRegion();
+    if (region !== undefined && !this.#isExpired()) {
+      const staged = this.#open(name);
+      const tombstone = findPopTombstone(staged.record, region, this.#meta);
+      if (tombstone !== undefined) return this.#undoPop(staged, name, value, tombstone);
+      if (this.#isLinked() && wasRemovedAfter(staged.record, poppedAt, this.#meta)) return false;
+    }
+    this.set(name, value);
+    return true;
+  }
+
+  #undoPop(staged: StagedRecord, name: string, value: string, tombstone: PopTombstone): boolean {
+    if (keyTimeOf(this.#meta, 'deleted') >= tombstone.timestamp) return false;
+    const { vv, siblings } = undoPop(staged.record, tombstone, fromMapKeyPooled(value));
+    const shown = visibleElementValue(this.#meta.vv, { vv, siblings });
+    // The key keeps the age of the value, so that a concurrent SET still replaces it.
+    if (shown !== undefined && (!this.#isLive() || this.#isLiveButEmpty()))
+      this.#startGeneration(0, [], tombstone.timestamp);
+    const record = { vv: withDot(vv, staged.issue(vv)), siblings };
+    const elements = this.#all();
+    if (shown !== undefined) elements.set(name, shown);
+    this.#change(staged, record, undefined, () => elements.restore(name, undefined));
+    // The watermark would take the value for one that it has counted.
+    this.#collection().watermark = noWatermark;
+    return shown !== undefined;
   }
 
   /**
@@ -900,7 +952,7 @@ export class KeyElements {
    * Starts a new generation of the key. It supersedes the elements of an expired one, unless the
    * transaction is sloppy (rule: provisional metadata).
    */
-  #startGeneration(expireAtMs = 0, fills: readonly Dot[] = []): void {
+  #startGeneration(expireAtMs = 0, fills: readonly Dot[] = [], order?: Timestamp): void {
     this.#isNew = true;
     const type = elementKinds[this.kind];
     const isUnconfirmed = this.#isExpired() && this.#changes.isSloppy;
@@ -911,7 +963,8 @@ export class KeyElements {
     const bytes = isUnconfirmed
       ? encodeMetaAfterExpiry(type, this.#meta.record)
       : encodeCollectionMeta(type, fills);
-    const sibling = { ...plainSibling(dot, bytes), kind: siblingKind.collection, expireAtMs };
+    const kind = siblingKind.collection;
+    const sibling = { dot, order: order ?? dot.timestamp, kind, expireAtMs, bytes };
     this.#changes.change(this.#meta, putCoveringAll({ vv }, sibling));
   }
 

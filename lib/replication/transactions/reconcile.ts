@@ -61,7 +61,7 @@ export function planReconciliation(staged: StagedRecord): Reconciliation {
     const mayStay = shown?.bytes[0] === elementKinds.stream && others.siblings.length === 0;
     return shown === undefined || mayStay ? undefined : 'delete';
   }
-  if (kind === 0 && collection.size > 0)
+  if (kind === 0 && (collection.size > 0 || hasDeletedRequeue(staged)))
     return { vv: joinVectors(record.vv, staged.elements), siblings: record.siblings };
   if (shown === undefined) return elementKindOf(kind);
   // Other owners may have a newer string that supersedes the elements.
@@ -75,6 +75,16 @@ export function planReconciliation(staged: StagedRecord): Reconciliation {
     order,
     kind: siblingKind.collection,
   });
+}
+
+/**
+ * True if a `DEL` has superseded a requeued value but not the other writes in its row, which cannot be
+ * purged until they are covered too (rule: requeues between regions).
+ */
+function hasDeletedRequeue({ elements, vv }: StagedRecord): boolean {
+  const requeuedAt = keyTimeOf({ vv: elements }, 'deleted');
+  const isDeleted = requeuedAt > 0 && requeuedAt <= keyTimeOf({ vv }, 'deleted');
+  return isDeleted && joinVectors(vv, elements) !== vv;
 }
 
 /** True if the plan only restores a collection for its elements, which is right even if some are missing. */

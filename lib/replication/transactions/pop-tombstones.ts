@@ -1,0 +1,97 @@
+/**
+ * Lets a linked ring requeue a popped element without overriding another region's removal of it (rule:
+ * requeues between regions). Every removal leaves a tombstone for the value that it saw. A requeue
+ * replaces only the tombstone of its own pop, so any other one still hides the value.
+ *
+ * The tombstone of a pop holds what is needed to restore the value as it was:
+ *
+ *   u8 version (1) | u8 region number | timestamp of the restored value | counter (counter-codec.ts)
+ */
+
+import { ByteReader } from '../../base/byte-reader.ts';
+import { timestampBytes, writeTimestamp } from '../../base/bytes.ts';
+import { StoreError } from '../../base/errors.ts';
+import { counterTombstone } from '../../model/causal/counter-writes.ts';
+import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
+import { keyTimeDot, keyTimeOf } from '../../model/causal/key-times.ts';
+import {
+  type Record,
+  replaceSibling,
+  type Sibling,
+  siblingKind,
+} from '../../model/causal/record.ts';
+import { coversDot, type Dot } from '../../model/causal/version-vector.ts';
+import type { Counter } from '../../model/counters/counter.ts';
+import { counterBytes, readCounter, writeCounter } from '../../model/counters/counter-codec.ts';
+
+const version = 1;
+const timestampOffset = 2;
+
+type KeyVersions = Pick<Record, 'vv'>;
+
+export interface PopTombstone {
+  readonly sibling: Sibling;
+  readonly region: number;
+  /** A `DEL` of the key at or after this time removes the value. */
+  readonly timestamp: Timestamp;
+  readonly counter: Counter | undefined;
+}
+
+export function createPopTombstone(
+  dot: Dot,
+  popped: Sibling,
+  region: number,
+  key: KeyVersions,
+): Sibling {
+  // The value has survived every DEL that the pop has seen, even a later one.
+  const timestamp = Math.max(popped.order, keyTimeOf(key, 'deleted') + 1);
+  const bytes = Buffer.allocUnsafe(timestampOffset + timestampBytes + counterBytes(popped.counter));
+  bytes[0] = version;
+  bytes[1] = region;
+  writeCounter(bytes, writeTimestamp(bytes, timestamp, timestampOffset), popped.counter);
+  return { ...counterTombstone(dot, popped), bytes };
+}
+
+/** Returns the tombstone of a pop in `region`, unless a later write has superseded it. */
+export function findPopTombstone(
+  element: Record,
+  region: number,
+  key: KeyVersions,
+): PopTombstone | undefined {
+  return activeTombstones(element, key)
+    .filter(({ bytes }) => bytes.length > 0)
+    .map(decodePopTombstone)
+    .find((one) => one.region === region);
+}
+
+/** True if the element has been removed again, or in another region, after this time. */
+export function wasRemovedAfter(element: Record, timestamp: Timestamp, key: KeyVersions): boolean {
+  return activeTombstones(element, key).some(({ dot }) => dot.timestamp > timestamp);
+}
+
+/**
+ * Returns the element's record with the value in place of the pop's tombstone. The value's dot belongs
+ * to the key time `deleted`, so a `DEL` that has not seen the requeue still supersedes it.
+ */
+export function undoPop(element: Record, tombstone: PopTombstone, bytes: Buffer): Record {
+  const { counter, sibling, timestamp } = tombstone;
+  const dot = keyTimeDot('deleted', Math.max(timestamp, keyTimeOf(element, 'deleted') + 1));
+  const value = { dot, order: sibling.order, kind: siblingKind.value, expireAtMs: 0, bytes };
+  return replaceSibling(element, sibling.dot, counter ? { ...value, counter } : value);
+}
+
+function activeTombstones({ siblings }: Record, { vv }: KeyVersions): readonly Sibling[] {
+  return siblings.filter(({ dot, kind }) => kind === siblingKind.tombstone && !coversDot(vv, dot));
+}
+
+function decodePopTombstone(sibling: Sibling): PopTombstone {
+  const reader = new ByteReader('the tombstone of a pop', sibling.bytes);
+  const found = reader.byte();
+  if (found !== version) throw new StoreError('format', `pop tombstone format ${found}`);
+  return {
+    sibling,
+    region: reader.byte(),
+    timestamp: reader.timestamp(),
+    counter: readCounter(reader),
+  };
+}
