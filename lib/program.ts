@@ -78,7 +78,7 @@ async function serve(
   }
   let node: LaunchedNode | undefined;
   let pacing: CompilerPacing | undefined;
-  let sampleHeap: (() => void) | undefined;
+  let sampleHeap: ((workedMs: number) => void) | undefined;
   if (config.text('seeds') === '') tuneCompilerForSingleNode();
   else {
     pacing = tuneCompilerForRing(() => node?.countCommands() ?? 0);
@@ -121,7 +121,7 @@ async function serve(
     failed: fail,
     onLongTick: (workedMs: number) => {
       pacing?.onLongTick(workedMs);
-      sampleHeap?.();
+      sampleHeap?.(workedMs);
     },
   };
   node = await launch(config, log, callbacks, process.env['REDYNAMO_HEALTH_SOCKET']);

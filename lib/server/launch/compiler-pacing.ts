@@ -32,7 +32,7 @@ const maxTicks = 40;
 /** By then, a function has run for about as long as it takes to compile. */
 const idle: CompilerThresholds = { ticks: 200, earlyBytes: 0 };
 const quiet: CompilerThresholds = { ticks: maxTicks, earlyBytes: 250 };
-const longTickMs = 200;
+export const longTickMs = 200;
 const blocked: CompilerThresholds = { ticks: 10, earlyBytes: 0 };
 
 export class CompilerPacing {

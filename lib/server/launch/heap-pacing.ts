@@ -9,6 +9,8 @@
 
 export const standardGrowthPercent = 60;
 const maxGrowthPercent = 200;
+/** Most of what a long transaction allocates lives until its commit, so collecting it is wasted. */
+const maxLongWorkGrowthPercent = 1000;
 /** Restoring a large collection buffers about 100 MB off-heap, so the heap must stay smaller meanwhile. */
 const transferGrowthPercent = 20;
 /** The result is rounded down to a multiple of this, so that the V8 flag is rarely updated. */
@@ -24,9 +26,14 @@ export interface MemoryNeeds {
  * Above the standard percentage, the heap grows by at most `cacheBytes`. `usedBytes` includes garbage,
  * so it is an upper bound on the data that the next collection keeps.
  */
-export function heapGrowthPercent(usedBytes: number, needs: MemoryNeeds): number {
+export function heapGrowthPercent(
+  usedBytes: number,
+  needs: MemoryNeeds,
+  isInLongWork = false,
+): number {
   if (needs.isTransferring) return transferGrowthPercent;
   const percent = (100 * needs.cacheBytes) / usedBytes;
   const rounded = stepPercent * Math.floor(percent / stepPercent);
-  return Math.min(maxGrowthPercent, Math.max(standardGrowthPercent, rounded));
+  const limit = isInLongWork ? maxLongWorkGrowthPercent : maxGrowthPercent;
+  return Math.min(limit, Math.max(standardGrowthPercent, rounded));
 }

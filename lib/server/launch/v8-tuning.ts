@@ -1,7 +1,7 @@
 /** Adjusts V8's garbage collector and compiler. These settings affect the whole process. */
 
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
-import { CompilerPacing, samplePeriodMs } from './compiler-pacing.ts';
+import { CompilerPacing, longTickMs, samplePeriodMs } from './compiler-pacing.ts';
 import { heapGrowthPercent, type MemoryNeeds, standardGrowthPercent } from './heap-pacing.ts';
 
 export function tuneMemory(): void {
@@ -22,10 +22,15 @@ export function tuneMemory(): void {
  * Adapts the growth of the heap to its size. The returned function must be called during long ticks,
  * which block the sampling timer while the heap grows. Only ring members detect long ticks.
  */
-export function paceHeapGrowth(getNeeds: () => MemoryNeeds): () => void {
+export function paceHeapGrowth(getNeeds: () => MemoryNeeds): (workedMs: number) => void {
   let current = standardGrowthPercent;
-  const sample = (): void => {
-    const percent = heapGrowthPercent(getHeapStatistics().used_heap_size, getNeeds());
+  let longWorkEndsAtMs = 0;
+  const sample = (workedMs = 0): void => {
+    const nowMs = performance.now();
+    // Replicating and storing the result takes about as long again.
+    if (workedMs >= longTickMs) longWorkEndsAtMs = nowMs + workedMs;
+    const usedBytes = getHeapStatistics().used_heap_size;
+    const percent = heapGrowthPercent(usedBytes, getNeeds(), nowMs < longWorkEndsAtMs);
     if (percent !== current) setFlagsFromString(`--heap-growing-percent=${percent}`);
     current = percent;
   };
