@@ -6,7 +6,7 @@ import { failedPeerCall } from '../../lib/cluster/transport/dialler.ts';
 import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import { decodeBatch, encodeBatch } from '../../lib/replication/regions/record-messages.ts';
 import type { CommittedRecord } from '../../lib/replication/replicator/commit-messages.ts';
-import { simulateRegions } from './regions.ts';
+import { briefPlan, simulateRegions } from './regions.ts';
 import { regionGraceMs, SimRegions, type SimRegionsOptions } from './sim-regions.ts';
 import { SimStorage } from './sim-storage.ts';
 
@@ -76,6 +76,10 @@ describe('linked regions', () => {
       expect((await simulateRegions(seed)).failures).to.deep.equal([]);
     });
   }
+
+  it('do not requeue into a deleted key a pop that a restarted node has recovered', async () => {
+    expect((await simulateRegions(681, briefPlan)).failures).to.deep.equal([]);
+  });
 
   describe('when one joins', () => {
     it('answer LOADING there until it has every stored form', async () => {

@@ -138,9 +138,21 @@ export const transactionMutants: readonly Mutant[] = [
     spec: 'spec/sim/unacked-pops.slow.spec.ts',
     edits: [
       {
-        file: 'lib/replication/pops/unacked-pops.ts',
-        find: "keyTimeOf(record, 'deleted') > timestamp",
+        file: 'lib/replication/transactions/key-elements.ts',
+        find: "keyTimeOf(this.#meta, 'deleted') > poppedAt",
         replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'recovered-pop-dated-late',
+    why: 'a recovered pop takes the time of its recovery, and is requeued despite a DEL',
+    spec: 'spec/sim/regions.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/replicator/chosen-proposals.ts',
+        find: 'trackReplicated(number, popped, poppedAt)',
+        replace: 'trackReplicated(number, popped)',
       },
     ],
   },

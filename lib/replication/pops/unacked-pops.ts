@@ -19,7 +19,6 @@ import { hasCode, RedisError } from '../../base/errors.ts';
 import { type MaybePromise, noop, runWithCallbacks } from '../../base/maybe-promise.ts';
 import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
-import { keyTimeOf } from '../../model/causal/key-times.ts';
 import { noExpireCondition } from '../../model/strings/update.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { RecordKey } from '../../storage/records/record-key.ts';
@@ -215,9 +214,12 @@ export class UnackedPops {
     };
   }
 
-  /** Holds a pop replicated by another node until it is acknowledged. */
-  trackReplicated(number: number, popped: readonly PoppedElements[]): void {
-    if (!this.#track(number, { popped, timestamp: this.#timestampOf(popped) })) return;
+  /**
+   * Holds a pop replicated by another node until it is acknowledged. `poppedAt` is needed if the pop is
+   * not recent.
+   */
+  trackReplicated(number: number, popped: readonly PoppedElements[], poppedAt?: Timestamp): void {
+    if (!this.#track(number, { popped, timestamp: poppedAt ?? this.#timestampOf(popped) })) return;
     if (this.#unstored.length === 0) this.#deps.system.timers.after(overdueMs, this.#storeOverdue);
     this.#unstored.push(number);
   }
@@ -417,8 +419,6 @@ export class UnackedPops {
 function requeueElements(txn: Transaction, { popped, timestamp }: Contents): number {
   let count = 0;
   for (const { recordKey, kind, elements, expireAtMs = 0 } of popped) {
-    const record = txn.once(() => txn.coordinator.readRecord(recordKey.db, recordKey.key));
-    if (record !== undefined && keyTimeOf(record, 'deleted') > timestamp) continue;
     const there = txn.elements(recordKey.db, recordKey.key, kind);
     const expires = expireAtMs !== 0 && !there.exists;
     if (expires && expireAtMs <= txn.nowMs) continue;

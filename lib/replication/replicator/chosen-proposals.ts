@@ -5,8 +5,9 @@ import { RedisError, StoreError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { andThen, type Deferred } from '../../base/maybe-promise.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import { mergeRecords } from '../../model/causal/record.ts';
-import { decodeRecord } from '../../model/causal/record-codec.ts';
+import { decodeRecord, decodeVersionVector } from '../../model/causal/record-codec.ts';
 import { coversDot } from '../../model/causal/version-vector.ts';
 import { withoutFlushed } from '../../model/causal/visibility.ts';
 import { parentRecordKey, topLevelKeyId } from '../../storage/records/record-key.ts';
@@ -36,13 +37,23 @@ export function applySection(
     storeTransactions(deps, from, transactions, true).then(requireStored);
   if (section.pops.length === 0) return store();
   const pops = ownedPops(ring, section.pops, replica.rows.heartbeat);
-  return andThen(
-    executor === undefined ? withoutAppliedPops(replica, pops, transactions) : pops,
-    (newPops) =>
-      store().then(() => {
-        for (const { number, popped } of newPops) unackedPops.trackReplicated(number, popped);
-      }),
+  const isRecovered = executor === undefined;
+  const poppedAt = isRecovered ? newestTimestampIn(transactions) : undefined;
+  return andThen(isRecovered ? withoutAppliedPops(replica, pops, transactions) : pops, (newPops) =>
+    store().then(() => {
+      for (const { number, popped } of newPops)
+        unackedPops.trackReplicated(number, popped, poppedAt);
+    }),
   );
+}
+
+/** The time of a recovery would hide a `DEL` or flush that has followed the pop (rule: recovered pops). */
+function newestTimestampIn(transactions: readonly CommittedTransaction[]): Timestamp {
+  let newest = 0;
+  for (const { bytes, flushTimestamp } of transactions.flatMap(({ records }) => records))
+    for (const { timestamp } of decodeVersionVector(bytes, 0))
+      newest = Math.max(newest, timestamp, flushTimestamp);
+  return newest;
 }
 
 function requireStored(statuses: Buffer): void {

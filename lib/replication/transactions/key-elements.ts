@@ -739,6 +739,7 @@ export class KeyElements {
       if (tombstone !== undefined) return this.#undoPop(staged, name, value, tombstone);
       if (this.#isLinked() && wasRemovedAfter(staged.record, poppedAt, this.#meta)) return false;
     }
+    if (keyTimeOf(this.#meta, 'deleted') > poppedAt) return false;
     this.set(name, value);
     return true;
   }
