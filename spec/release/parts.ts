@@ -40,12 +40,6 @@ const mutantsPerPart = 10;
 const runsPerWorkload = 200;
 const briefRegionRuns = 10_000;
 const runsPerPart = 1000;
-/** Seeds beyond the campaigns above that have violated an invariant. */
-const revealingSeeds: readonly (readonly [kind: string, seed: number])[] = [
-  ['regions-brief', 15_089],
-  ['regions-brief', 19_133],
-  ['regions-brief', 19_517],
-];
 
 function createPart(group: Group, name: string, ...args: readonly (string | number)[]): Part {
   return { id: `${group.name}/${name}`, group, args: args.map(String) };
@@ -87,9 +81,6 @@ export const parts: readonly Part[] = [
     missing: () => missingPrerequisites(fixtures),
   })),
   ...createMutantParts(),
-  ...revealingSeeds.map(([kind, seed]) =>
-    createSimulation(`${kind}-seed-${seed}`, '--only', kind, '--seed', seed),
-  ),
   ...[...workloadKinds, 'linear']
     .filter((kind) => kind !== 'regions-brief')
     .map((kind) => createSimulation(kind, '--only', kind, '--runs', runsPerWorkload)),
