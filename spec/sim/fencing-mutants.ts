@@ -298,8 +298,8 @@ export const fencingMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/replicator/chosen-proposals.ts',
-        find: 'executor === undefined ?',
-        replace: 'false ?',
+        find: 'andThen(isRecovered ?',
+        replace: 'andThen(false ?',
       },
     ],
   },
