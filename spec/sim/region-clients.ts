@@ -204,6 +204,11 @@ export class RegionClients {
     this.#pops.push({ node, write });
   }
 
+  /** True if the owners may still hold a pop whose delivery has not been confirmed. */
+  get mayAwaitRequeue(): boolean {
+    return this.#pops.some(({ write }) => write.outcome === 'uncertain');
+  }
+
   /** A node that fails before it has confirmed the delivery of a pop lets the owners requeue it. */
   onNodeFailure(region: number, nodes: readonly number[]): void {
     for (const { write: pop } of this.#pops.filter(({ node }) => nodes.includes(node))) {

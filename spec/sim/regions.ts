@@ -41,6 +41,8 @@ export const briefPlan: RegionPlan = {
 const clientsPerRegion = 2;
 /** A reply that takes longer has been lost with its node. */
 const replyTimeoutMs = 6000;
+/** Four request timeouts after a restart, and a second for each owner's turn. */
+const requeueMs = 7000;
 
 export async function simulateRegions(
   seed: number,
@@ -106,6 +108,7 @@ class RegionRun {
     this.#isLoading = false;
     await time.run(Promise.all([...loops, ...this.#pendingPops]));
     for (const region of this.#survivors) await regions.at(region).startAll();
+    if (this.#clients.mayAwaitRequeue) await time.advance(requeueMs);
     await this.#checkConvergence();
     if (this.failures.length === 0 && this.#plan.checksReaping) await this.#checkReaping();
   }
