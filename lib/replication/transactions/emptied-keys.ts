@@ -74,7 +74,10 @@ export function mayBeRequeuedElsewhere(kind: number, owners: KeyOwnersView | und
   return owners?.isLinked() === true && kindsWithPops.includes(kind);
 }
 
-/** True if the key's tombstone must leave those of its elements in force. Chunks have to be covered. */
+/**
+ * True if the key's tombstone must not cover the tombstones of its elements, which block requeues. A
+ * collection with a base snapshot is excluded, because its rows are purged only once they are covered.
+ */
 function keepsElementTombstones(meta: StagedRecord, owners: KeyOwnersView): boolean {
   return (
     mayBeRequeuedElsewhere(meta.visibleCollectionKind, owners) &&

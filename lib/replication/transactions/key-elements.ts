@@ -748,7 +748,7 @@ export class KeyElements {
     if (keyTimeOf(this.#meta, 'deleted') >= tombstone.timestamp) return false;
     const { vv, siblings } = undoPop(staged.record, tombstone, fromMapKeyPooled(value));
     const shown = visibleElementValue(this.#meta.vv, { vv, siblings });
-    // The key keeps the age of the value, so that a concurrent SET still replaces it.
+    // Give the recreated key the value's original timestamp, so that a concurrent SET still wins.
     if (shown !== undefined && (!this.#isLive() || this.#isLiveButEmpty()))
       this.#startGeneration(0, [], tombstone.timestamp);
     const record = { vv: withDot(vv, staged.issue(vv)), siblings };

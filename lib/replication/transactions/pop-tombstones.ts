@@ -32,7 +32,7 @@ type KeyVersions = Pick<Record, 'vv'>;
 export interface PopTombstone {
   readonly sibling: Sibling;
   readonly region: number;
-  /** A `DEL` of the key at or after this time removes the value. */
+  /** The timestamp of the requeued value. A `DEL` of the key at or after it supersedes that value. */
   readonly timestamp: Timestamp;
   readonly counter: Counter | undefined;
 }
@@ -64,7 +64,7 @@ export function findPopTombstone(
     .find((one) => one.region === region);
 }
 
-/** True if the element has been removed again, or in another region, after this time. */
+/** True if the element has a tombstone later than `timestamp` that its key does not cover. */
 export function wasRemovedAfter(element: Record, timestamp: Timestamp, key: KeyVersions): boolean {
   return activeTombstones(element, key).some(({ dot }) => dot.timestamp > timestamp);
 }

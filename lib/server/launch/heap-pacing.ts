@@ -9,7 +9,7 @@
 
 export const standardGrowthPercent = 60;
 const maxGrowthPercent = 200;
-/** Most of what a long transaction allocates lives until its commit, so collecting it is wasted. */
+/** A long transaction retains most of its allocations until it commits, so a full GC frees little. */
 const maxLongWorkGrowthPercent = 1000;
 /** Restoring a large collection buffers about 100 MB off-heap, so the heap must stay smaller meanwhile. */
 const transferGrowthPercent = 20;

@@ -27,7 +27,7 @@ export function paceHeapGrowth(getNeeds: () => MemoryNeeds): (workedMs: number) 
   let longWorkEndsAtMs = 0;
   const sample = (workedMs = 0): void => {
     const nowMs = performance.now();
-    // Replicating and storing the result takes about as long again.
+    // Keep the higher limit while the transaction commits, which takes about as long as it ran.
     if (workedMs >= longTickMs) longWorkEndsAtMs = nowMs + workedMs;
     const usedBytes = getHeapStatistics().used_heap_size;
     const percent = heapGrowthPercent(usedBytes, getNeeds(), nowMs < longWorkEndsAtMs);

@@ -321,7 +321,7 @@ export class DeadElementCleaner {
     return this.#withLimit(meta, async () => {
       if (this.#bulkCleanups.has(meta)) return false;
       const outcome = await this.#removeFirstPages(meta);
-      // The reaper would wait forever for a row that only a reconciliation can supersede.
+      // Reconcile a dead key that still has live rows. Otherwise the reaper could never purge it.
       if (outcome === 'others') this.#withSurvivors.push(copyRecordKey(meta));
       return outcome === 'empty';
     });
