@@ -167,7 +167,7 @@ class CacheWriter {
 
   /** Stores as many collections again, which replaces the contents of a full cache. */
   async turnOver(): Promise<void> {
-    for (const end = 2 * this.#written; this.#written < end; ) await this.#write(batchSize);
+    for (const end = 2 * this.#written; this.#written < end;) await this.#write(batchSize);
   }
 
   async limitToCurrentSize(): Promise<void> {

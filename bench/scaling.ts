@@ -153,7 +153,7 @@ async function measureReaping(): Promise<number> {
   if (left === 0) return 0;
   let cpuMs = await measureWork(() => delay(confirmDelayMs));
   // The few tombstones of packed elements are never reaped.
-  for (const endMs = performance.now() + reapDelayMs; left > 0 && performance.now() < endMs; ) {
+  for (const endMs = performance.now() + reapDelayMs; left > 0 && performance.now() < endMs;) {
     const periodCpuMs = await measureWork(() => delay(flushDelayMs));
     const before = left;
     left = await sumOfInfo('tombstones');

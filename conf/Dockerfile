@@ -6,7 +6,7 @@
 # Arguments are passed to the server: directives, or the path of a mounted configuration file.
 # Commands written for the Redis and Valkey images also work: `redis-server ...`, `valkey-cli ping`.
 
-ARG NODE_VERSION=24
+ARG NODE_VERSION=26
 
 FROM node:${NODE_VERSION}-slim AS build
 WORKDIR /build

@@ -14,7 +14,6 @@ import { rewriteConfFile } from './server/config/conf-writer.ts';
 import { Config, ConfigError } from './server/config/config.ts';
 import { unknownVariables } from './server/config/environment.ts';
 import { formatHelp } from './server/config/help.ts';
-import type { CompilerPacing } from './server/launch/compiler-pacing.ts';
 import {
   reportStartupResult,
   shouldDaemonize,
@@ -77,11 +76,10 @@ async function serve(
     return;
   }
   let node: LaunchedNode | undefined;
-  let pacing: CompilerPacing | undefined;
   let sampleHeap: ((workedMs: number) => void) | undefined;
   if (config.text('seeds') === '') tuneCompilerForSingleNode();
   else {
-    pacing = tuneCompilerForRing(() => node?.countCommands() ?? 0);
+    tuneCompilerForRing();
     sampleHeap = paceHeapGrowth(() => ({
       cacheBytes: config.number('cache-bytes'),
       isTransferring: node?.isTransferring() ?? false,
@@ -119,10 +117,7 @@ async function serve(
   const callbacks = {
     shutdown: () => stop('SHUTDOWN'),
     failed: fail,
-    onLongTick: (workedMs: number) => {
-      pacing?.onLongTick(workedMs);
-      sampleHeap?.(workedMs);
-    },
+    onLongTick: sampleHeap,
   };
   node = await launch(config, log, callbacks, process.env['REDYNAMO_HEALTH_SOCKET']);
   log.notice('ready to accept connections', { port: node.port, version });

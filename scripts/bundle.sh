@@ -9,7 +9,7 @@
 set -e
 version=$(node -p 'require("./package.json").version')
 bundle() {
-  esbuild --bundle --packages=external --platform=node --target=node20 --sourcemap \
+  esbuild --bundle --packages=external --platform=node --target=node26 --sourcemap \
     --log-level=warning --define:packageVersion="'$version'" "$@"
 }
 bundle lib/main.ts lib/index.ts local-ring/main=lib/server/local-ring/main.ts \

@@ -106,7 +106,7 @@ export class DemoRing {
     let hello: Buffer | undefined;
     const forward = (from: Socket, to: Socket): void => {
       from.on('error', () => to.destroy()).on('close', () => to.destroy());
-      from.on('data', (bytes) => {
+      from.on('data', (bytes: Buffer) => {
         hello ??= bytes;
         const callerName = this.#members.find(({ id }) => hello?.includes(id))?.name ?? '';
         if (this.#isolated.includes(callerName) === this.#isolated.includes(name)) to.write(bytes);

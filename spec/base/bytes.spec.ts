@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { allocPooled, copyInto, mapKey } from '../../lib/base/bytes.ts';
 import { RedisError } from '../../lib/base/errors.ts';
 
@@ -9,9 +9,9 @@ describe('bytes', () => {
     expect(() => mapKey(Buffer.alloc(2 ** 29))).to.throw(RedisError, /512 MB at most/);
   });
 
-  it('never returns overlapping pooled buffers', () => {
+  it('never returns overlapping pooled buffers', async () => {
     const length = fc.oneof(fc.nat(64), fc.nat(10_000));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(length, { maxLength: 300 }), (lengths) => {
         const pieces = lengths.map((bytes, index) => allocPooled(bytes).fill(index));
         pieces.forEach((piece, index) => {
@@ -23,9 +23,9 @@ describe('bytes', () => {
     );
   });
 
-  it('copies both short and long buffers correctly', () => {
+  it('copies both short and long buffers correctly', async () => {
     const source = fc.uint8Array({ maxLength: 60 });
-    fc.assert(
+    await fc.assert(
       fc.property(source, fc.nat(20), (bytes, at) => {
         const target = Buffer.alloc(100);
         const expected = Buffer.alloc(100);

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ChainedHashTable, type HashTableItem } from '../../lib/base/chained-hash-table.ts';
 
 class Item implements HashTableItem<Item> {
@@ -16,12 +16,12 @@ class Item implements HashTableItem<Item> {
 const isNamed = (item: Item, name: string): boolean => item.name === name;
 
 describe('ChainedHashTable', () => {
-  it('behaves like a Map even when hashes collide', () => {
+  it('behaves like a Map even when hashes collide', async () => {
     const step = fc.record({
       name: fc.integer({ min: 0, max: 300 }),
       does: fc.constantFrom('add', 'add', 'add', 'remove'),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 600 }), (steps) => {
         const table = new ChainedHashTable<Item>();
         const model = new Map<string, Item>();

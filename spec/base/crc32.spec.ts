@@ -1,11 +1,11 @@
 import { crc32 } from 'node:zlib';
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { computeCrc32, computeCrc32c } from '../../lib/base/crc32.ts';
 
 describe('crc32', () => {
-  it('matches zlib for any input, range and seed', () => {
-    fc.assert(
+  it('matches zlib for any input, range and seed', async () => {
+    await fc.assert(
       fc.property(
         fc.uint8Array({ maxLength: 300 }),
         fc.nat(300),

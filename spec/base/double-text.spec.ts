@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   formatDecimal,
   formatDouble,
@@ -8,8 +8,8 @@ import {
 } from '../../lib/base/double-text.ts';
 
 describe('double formatting and parsing', () => {
-  it('round-trips every double', () => {
-    fc.assert(
+  it('round-trips every double', async () => {
+    await fc.assert(
       fc.property(fc.double({ noNaN: true }), (value) => {
         expect(Object.is(parseDouble(formatDouble(value)), value), formatDouble(value)).to.equal(
           true,

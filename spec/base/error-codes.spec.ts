@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { decodeErrorCode } from '../../lib/base/error-codes.ts';
 import { NotCoordinator, RedisError } from '../../lib/base/errors.ts';
 
@@ -27,9 +27,9 @@ describe('error codes', () => {
     expect(new NotCoordinator().message).to.equal(notCoordinator);
   });
 
-  it('do not depend on the wording after the prefix', () => {
+  it('do not depend on the wording after the prefix', async () => {
     const wording = fc.oneof(fc.string(), fc.constantFrom(notCoordinator, 'stack overflow'));
-    fc.assert(
+    await fc.assert(
       fc.property(wording, (text) => {
         expect(new RedisError(`ERR ${text}`).code).to.equal('generic');
         expect(decodeErrorCode(`UNCERTAIN ${text}`)).to.equal('uncertain');

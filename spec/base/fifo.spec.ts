@@ -1,11 +1,11 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Fifo } from '../../lib/base/fifo.ts';
 
 describe('Fifo', () => {
-  it('preserves insertion order when pushes and shifts are interleaved', () => {
+  it('preserves insertion order when pushes and shifts are interleaved', async () => {
     const steps = fc.array(fc.option(fc.nat(), { nil: undefined }));
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (pushes) => {
         const fifo = new Fifo<number>();
         const model: number[] = [];

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { globMatches, literalPrefixOf } from '../../lib/base/glob.ts';
 
 function matches(pattern: string, text: string, ignoreCase = false): boolean {
@@ -57,10 +57,10 @@ describe('glob', () => {
     expect(matches('\xc9', '\xe9', true)).to.equal(false);
   });
 
-  it('agrees with a reference matcher on random wildcard patterns', () => {
+  it('agrees with a reference matcher on random wildcard patterns', async () => {
     const word = fc.string({ unit: fc.constantFrom('a', 'b'), maxLength: 8 });
     const pattern = fc.string({ unit: fc.constantFrom('a', 'b', '*', '?'), maxLength: 8 });
-    fc.assert(
+    await fc.assert(
       fc.property(pattern, word, (glob, text) => {
         const fits = text === '' ? glob === '' : referenceMatch(glob, text);
         expect(matches(glob, text)).to.equal(fits);
@@ -69,9 +69,9 @@ describe('glob', () => {
     );
   });
 
-  it('accepts arbitrary bytes as a pattern', () => {
+  it('accepts arbitrary bytes as a pattern', async () => {
     const bytes = fc.uint8Array({ maxLength: 20 }).map((array) => Buffer.from(array));
-    fc.assert(
+    await fc.assert(
       fc.property(bytes, bytes, fc.boolean(), (pattern, text, ignoreCase) => {
         expect(globMatches(pattern, text, ignoreCase)).to.be.a('boolean');
       }),

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { maxHashedChars, toHashableString } from '../../lib/base/hashable.ts';
 
 describe('hashable Map keys', () => {
@@ -8,8 +8,8 @@ describe('hashable Map keys', () => {
     .tuple(fc.constantFrom(0, maxHashedChars - 1, 3 * maxHashedChars), ending)
     .map(([length, end]) => 'a'.repeat(length) + end);
 
-  it('returns a unique key per string that is short enough for V8 to hash', () => {
-    fc.assert(
+  it('returns a unique key per string that is short enough for V8 to hash', async () => {
+    await fc.assert(
       fc.property(text, text, (a, b) => {
         expect(toHashableString(a) === toHashableString(b)).to.equal(a === b);
         expect(toHashableString(a).length).to.be.at.most(maxHashedChars);

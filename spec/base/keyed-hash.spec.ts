@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { halfSipHash, halfSipHash64 } from '../../lib/base/keyed-hash.ts';
 
 /** The reference vectors: key 00 01 .. 07, message 00 01 .. (length - 1). */
@@ -72,9 +72,9 @@ describe('keyed hash', () => {
     expect(found).to.deep.equal(vectors64);
   });
 
-  it('matches a reference implementation for random keys and messages', () => {
+  it('matches a reference implementation for random keys and messages', async () => {
     const u32 = fc.nat({ max: 2 ** 32 - 1 });
-    fc.assert(
+    await fc.assert(
       fc.property(u32, u32, fc.uint8Array({ maxLength: 300 }), (k0, k1, bytes) => {
         expect(halfSipHash(k0, k1, bytes)).to.equal(referenceHash(k0, k1, bytes));
       }),
@@ -82,8 +82,8 @@ describe('keyed hash', () => {
     );
   });
 
-  it('ignores the bytes before the start offset', () => {
-    fc.assert(
+  it('ignores the bytes before the start offset', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array(), fc.uint8Array({ maxLength: 40 }), (before, bytes) => {
         const all = Buffer.concat([before, bytes]);
         expect(halfSipHash(1, 2, all, before.length)).to.equal(halfSipHash(1, 2, bytes));

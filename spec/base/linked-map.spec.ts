@@ -1,14 +1,14 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { LinkedMap } from '../../lib/base/linked-map.ts';
 
 describe('LinkedMap', () => {
-  it('behaves like a Map and reports the least recently set entry as the oldest', () => {
+  it('behaves like a Map and reports the least recently set entry as the oldest', async () => {
     const step = fc.record({
       key: fc.integer({ min: 0, max: 6 }),
       does: fc.constantFrom('set', 'set', 'set', 'delete', 'evict', 'clear'),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
         const map = new LinkedMap<number, number>();
         const model = new Map<number, number>();

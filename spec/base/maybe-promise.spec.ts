@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   addListener,
   awaitAll,
@@ -143,7 +143,7 @@ describe('MaybePromise and Deferred', () => {
 
   const steps = ['expect', 'confirm', 'settle', 'fail', 'map', 'map with an error'] as const;
 
-  it('gives the same result for `map` and `then` under any order of events', () => {
+  it('gives the same result for `map` and `then` under any order of events', async () => {
     const end = (method: 'map' | 'then', order: readonly (typeof steps)[number][]): unknown => {
       const deferred = new Deferred<string>();
       let mapped = deferred;
@@ -167,7 +167,7 @@ describe('MaybePromise and Deferred', () => {
       );
       return outcome;
     };
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.constantFrom(...steps), { maxLength: 8 }), (order) => {
         expect(end('map', order)).to.equal(end('then', order));
       }),

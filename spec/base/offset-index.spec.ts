@@ -1,12 +1,12 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { OffsetIndex } from '../../lib/base/offset-index.ts';
 
 describe('OffsetIndex', () => {
-  it('returns the same offsets from a batch lookup as from individual lookups', () => {
+  it('returns the same offsets from a batch lookup as from individual lookups', async () => {
     // A narrow range of hashes forces collisions.
     const hashes = fc.array(fc.nat(60), { maxLength: 80 });
-    fc.assert(
+    await fc.assert(
       fc.property(hashes, hashes, (inserted, queried) => {
         const index = new OffsetIndex();
         inserted.forEach((hash, offset) => {

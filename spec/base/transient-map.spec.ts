@@ -1,11 +1,11 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { TransientMap } from '../../lib/base/transient-map.ts';
 
 describe('TransientMap', () => {
-  it('has the contents and order of a Map, also after its entries have moved', () => {
+  it('has the contents and order of a Map, also after its entries have moved', async () => {
     const step = fc.record({ key: fc.nat(7), value: fc.option(fc.nat(), { freq: 2 }) });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 200, maxLength: 400 }), (steps) => {
         const map = new TransientMap<number, number>();
         const model = new Map<number, number>();

@@ -5,7 +5,7 @@ import { root } from '../support/root.ts';
 import { describeIfInstalled, run } from '../support/server-process.ts';
 
 function runBench(options: string, ...more: readonly string[]) {
-  const script = ['--import', join(root, 'scripts/typescript.mjs'), join(root, 'bench/bench.ts')];
+  const script = [join(root, 'bench/bench.ts')];
   const tiny = '--core --keys 50 --warm-up 50 --rounds 1 --seconds 0.2 --pipelines 4';
   return run(process.execPath, [...script, ...`${tiny} ${options}`.split(' '), ...more]);
 }

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { axisTicks, type Chart, renderChartSvg } from '../../bench/chart.ts';
 
 /** A lower bound on the rendered width of a character. */
@@ -71,8 +71,8 @@ describe('benchmark charts', () => {
     expect(axisTicks(30, 45, true)).to.deep.equal([30, 32, 34, 36, 38, 40, 42, 44]);
   });
 
-  it('never overlaps chart labels', () => {
-    fc.assert(
+  it('never overlaps chart labels', async () => {
+    await fc.assert(
       fc.property(charts, (chart) => {
         const texts = labelBoxes(renderChartSvg(chart));
         for (const [index, text] of texts.entries()) {

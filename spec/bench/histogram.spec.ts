@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Histogram } from '../../bench/histogram.ts';
 
 const values = fc.array(fc.oneof(fc.nat(300), fc.nat(100_000), fc.nat(2 ** 31 - 1)), {
@@ -15,8 +15,8 @@ function histogramOf(recorded: readonly number[]): Histogram {
 }
 
 describe('benchmark latency histogram', () => {
-  it('overestimates percentiles by at most 1/128', () => {
-    fc.assert(
+  it('overestimates percentiles by at most 1/128', async () => {
+    await fc.assert(
       fc.property(values, percents, (recorded, percent) => {
         const sorted = [...recorded].sort((a, b) => a - b);
         const rank = Math.max(1, Math.ceil((percent / 100) * sorted.length));

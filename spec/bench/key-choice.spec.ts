@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   type KeyDistribution,
   keyDistributions,
@@ -26,8 +26,8 @@ function countsOf(draw: () => number): readonly (readonly [number: number, count
 
 describe('benchmark key distributions', () => {
   for (const name of Object.keys(keyDistributions) as KeyDistribution[]) {
-    it(`reads only existing keys with the ${name} distribution`, () => {
-      fc.assert(
+    it(`reads only existing keys with the ${name} distribution`, async () => {
+      await fc.assert(
         fc.property(fc.integer({ min: 1, max: 2000 }), fc.nat(), (keysCount, seed) => {
           const keys = keyDistributions[name](
             { keysCount, recordsCount: keysCount },

@@ -557,8 +557,7 @@ export function transportContract(name: string, make: () => Promise<TransportHar
       b.transport.handle(2, () => new Deferred<Buffer>());
       const calls: Promise<string>[] = [];
       for (let count = 0; count < 20_001; count += 1) calls.push(a.failure(b, 2, 1500));
-      expect(await harness.run(calls.at(-1))).to.equal('overloaded');
-      calls.pop();
+      expect(await harness.run(calls.pop())).to.equal('overloaded');
       expect(new Set(await harness.run(Promise.all(calls)))).to.deep.equal(new Set(['timeout']));
       expect(await harness.run(a.failure(b, 1))).to.match(/^BUSY /);
     });

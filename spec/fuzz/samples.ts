@@ -1,5 +1,5 @@
 /** Sample values from which the fuzz corpora are built. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { createRealSystem } from '../../lib/base/runtime/system.ts';
 import type { Member } from '../../lib/cluster/gossip/member.ts';
 import type { MemberInfo } from '../../lib/cluster/gossip/member-info.ts';
@@ -26,8 +26,11 @@ export function generateArray<T>(count: number, make: (index: number) => T): T[]
   return Array.from({ length: count }, (_, index) => make(index));
 }
 
-export const records: readonly Record[] = fc.sample(anyRecord, { seed: 1, numRuns: 12 });
-export const vectors: readonly VersionVector[] = fc.sample(anyVector, { seed: 1, numRuns: 6 });
+export const records: readonly Record[] = await fc.sample(anyRecord, { seed: 1, numRuns: 12 });
+export const vectors: readonly VersionVector[] = await fc.sample(anyVector, {
+  seed: 1,
+  numRuns: 6,
+});
 
 export function sampleVersionVector(count: number): VersionVector {
   return generateArray(count, (index) => ({ actor: index, timestamp: index + 1 }));

@@ -154,9 +154,9 @@ function withoutReply({ reply: _, ...operation }: Operation): Operation {
 /** Shrinks `all` by removing ever smaller slices, as long as the remainder satisfies `isEnough`. */
 function minimize<T>(all: readonly T[], isEnough: (some: readonly T[]) => boolean): readonly T[] {
   let minimal = all;
-  for (let size = minimal.length >> 1; size >= 1; ) {
+  for (let size = minimal.length >> 1; size >= 1;) {
     const before = minimal.length;
-    for (let from = 0; from < minimal.length; ) {
+    for (let from = 0; from < minimal.length;) {
       const rest = minimal.toSpliced(from, size);
       if (isEnough(rest)) minimal = rest;
       else from += size;

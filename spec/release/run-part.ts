@@ -11,7 +11,7 @@ export async function runPart(part: Part, logPath: string, signal: AbortSignal):
   const missing = part.missing?.() ?? [];
   if (missing.length > 0) return { status: 'skipped', counts: [], reason: missing.join(', ') };
   const log = openSync(logPath, 'w');
-  const child = spawn(process.execPath, ['--import', './scripts/typescript.mjs', ...part.args], {
+  const child = spawn(process.execPath, part.args, {
     cwd: root,
     detached: true,
     env: { ...process.env, ...part.env },

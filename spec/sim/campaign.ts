@@ -71,7 +71,7 @@ async function bundleWorker(directory: string, outfile: string): Promise<void> {
     external: ['#console-files'],
     platform: 'node',
     format: 'cjs',
-    target: 'node20',
+    target: 'node26',
     define: { 'import.meta.dirname': JSON.stringify(dirname(entry)) },
     logLevel: 'error',
   });

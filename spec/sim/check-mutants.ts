@@ -102,7 +102,7 @@ async function findFailingRun(
   { name, only = 'usual', runs: budget = mutantRuns }: Mutant,
   { firstSeed, workers }: MutantCheckOptions,
 ): Promise<SimOutcome | undefined> {
-  for (let left = budget, first = firstSeed; left > 0; ) {
+  for (let left = budget, first = firstSeed; left > 0;) {
     const failed: SimOutcome[] = [];
     const options = { first, runs: left, mutant: name, only, maxFailures: 1, workers };
     const summary = await new Campaign(options).run((outcome) => {

@@ -1,6 +1,6 @@
 /** Fuzzes all data commands on a seven-node ring, where most keys have no common owner. */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { splitInline } from '../../lib/redis/resp/inline.ts';
 import {
   createKeysScript,
@@ -83,7 +83,7 @@ describe('grammar-generated commands on a seven-node ring', () => {
         expect(reply, line).to.deep.equal(await send(single, other, line));
       }
     };
-    await fc.assert(fc.asyncProperty(dialogue, node, property), { numRuns });
+    await fc.assert(fc.property(dialogue, node, property), { numRuns });
   });
 
   for (const strict of ['no', 'yes']) {
@@ -96,7 +96,7 @@ describe('grammar-generated commands on a seven-node ring', () => {
       const property = async (lines: readonly string[], at: number): Promise<void> => {
         expect(await runInMulti(ring, at, lines)).to.deep.equal(await runInMulti(single, 0, lines));
       };
-      await fc.assert(fc.asyncProperty(dialogue, node, property), { numRuns: numRuns / 2 });
+      await fc.assert(fc.property(dialogue, node, property), { numRuns: numRuns / 2 });
     });
   }
 
@@ -112,7 +112,7 @@ describe('grammar-generated commands on a seven-node ring', () => {
         for (const line of lines)
           expect(await send(ring, client, line), line).not.to.equal(undefined);
       };
-      await fc.assert(fc.asyncProperty(dialogue, node, fc.boolean(), property), { numRuns });
+      await fc.assert(fc.property(dialogue, node, fc.boolean(), property), { numRuns });
     });
   }
 });

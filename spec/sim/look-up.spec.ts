@@ -1,6 +1,6 @@
 /** Access to collections that far exceed the cache, on a single node and in a ring. */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { CommandArg } from './sim-connection.ts';
 import { SimNode } from './sim-node.ts';
 import { SimRing } from './sim-ring.ts';
@@ -123,7 +123,7 @@ for (const nodes of [1, 3]) {
 
     it('gives the same pipeline replies for uncached collections as for cached ones', async () => {
       const pipelines = fc.array(pipeline, { minLength: 2, maxLength: 4 });
-      const property = fc.asyncProperty(fc.nat(), pipelines, async (seed, all) => {
+      const property = fc.property(fc.nat(), pipelines, async (seed, all) => {
         const ring = await new SimRing(seed, options).bootstrap();
         const warm = await new SimNode(seed).start();
         const session = warm.session();

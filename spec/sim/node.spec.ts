@@ -2,7 +2,7 @@
  * A complete node on a simulated disk: its guarantees under crashes, power loss and disk faults.
  */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { isElementKey } from '../../lib/storage/engine/element-keys.ts';
 import { parseDataKey } from '../../lib/storage/engine/keys.ts';
 import { SeededRandom } from './seeded-random.ts';
@@ -77,7 +77,7 @@ describe('a single node', () => {
 
   it('keeps every acknowledged write through power cuts with appendfsync always', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.nat(1_000_000), async (seed) => {
+      fc.property(fc.nat(1_000_000), async (seed) => {
         const node = await new SimNode(seed, { appendfsync: 'always' }).start();
         const random = new SeededRandom(seed);
         const acknowledged = new Map<string, number>();
@@ -438,7 +438,7 @@ describe('a single node', () => {
 
   it('keeps DBSIZE accurate under random commands and crashes', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.nat(1_000_000), async (seed) => {
+      fc.property(fc.nat(1_000_000), async (seed) => {
         const node = await new SimNode(seed).start();
         const random = new SeededRandom(seed);
         const commands: (() => (string | number)[])[] = [

@@ -1,6 +1,6 @@
 /** SSCAN, HSCAN and ZSCAN on a node that is modified, crashed and restarted between pages. */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SimNode } from './sim-node.ts';
 
 type Page = readonly [cursor: string, items: readonly string[]];
@@ -37,7 +37,7 @@ describe('a scan of a collection', () => {
   for (const { name: scan, add, remove, items } of scans) {
     it(`terminates and returns every element that exists throughout the scan (${scan})`, async () => {
       await fc.assert(
-        fc.asyncProperty(fc.integer({ min: 5, max: 300 }), changes, async (count, between) => {
+        fc.property(fc.integer({ min: 5, max: 300 }), changes, async (count, between) => {
           const node = await new SimNode(1).start();
           await node.run(...add(permanent));
           const seen = new Set<string>();

@@ -85,7 +85,7 @@ class Shrinker<P extends ShrinkablePlan> implements ShrinkResult<P> {
   }
 
   async run(): Promise<void> {
-    for (let before = ''; before !== sizeOf(this.plan) && this.runs < maxRuns; ) {
+    for (let before = ''; before !== sizeOf(this.plan) && this.runs < maxRuns;) {
       before = sizeOf(this.plan);
       await this.#minimise(
         () => this.plan.actions,
@@ -104,10 +104,10 @@ class Shrinker<P extends ShrinkablePlan> implements ShrinkResult<P> {
     list: () => readonly unknown[],
     planWith: (items: readonly unknown[]) => P,
   ): Promise<void> {
-    for (let parts = 1; list().length > 0 && this.runs < maxRuns; ) {
+    for (let parts = 1; list().length > 0 && this.runs < maxRuns;) {
       const size = Math.ceil(list().length / parts);
       let found = false;
-      for (let at = 0; at < list().length && this.runs < maxRuns; ) {
+      for (let at = 0; at < list().length && this.runs < maxRuns;) {
         const rest = [...list().slice(0, at), ...list().slice(at + size)];
         if (await this.#try(planWith(rest))) found = true;
         else at += size;

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Socket, SocketEvents } from '../../lib/cluster/transport/sockets.ts';
 import { SimNetwork } from './sim-network.ts';
 import { VirtualTime } from './virtual-time.ts';
@@ -53,7 +53,7 @@ async function createHarness(seed = 1): Promise<Harness> {
 describe('the simulated network', () => {
   it('delivers bytes in order in both directions, followed by the close', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.nat(),
         fc.array(fc.tuple(fc.boolean(), fc.string({ minLength: 1 }), fc.nat(3))),
         async (seed, words) => {

@@ -261,7 +261,7 @@ export class SimNetwork {
 
   send(end: Endpoint, bytes: Buffer): void {
     this.sentBytes += bytes.length;
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       let upTo = Math.min(bytes.length, at + maxChunkBytes);
       if (upTo - at > 1 && this.#random.below(splitOneIn) === 0) {
         upTo = at + 1 + this.#random.below(upTo - at - 1);

@@ -83,7 +83,7 @@ export class SimNode {
     const args = words.map((word) => (Buffer.isBuffer(word) ? word : Buffer.from(String(word))));
     const result = new Deferred<unknown>();
     const reply = this.execute(session, args);
-    if (isPromise(reply)) reply.then((value) => result.resolve(toPlainReply(value)));
+    if (isPromise(reply)) void reply.then((value) => result.resolve(toPlainReply(value)));
     else result.resolve(toPlainReply(reply));
     return result;
   }

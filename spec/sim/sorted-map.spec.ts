@@ -1,11 +1,11 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type FrozenMap, SortedMap } from './sorted-map.ts';
 
 const names = [...'abcdef'];
 
 describe('SortedMap', () => {
-  it('keeps each frozen view unchanged by later writes', () => {
+  it('keeps each frozen view unchanged by later writes', async () => {
     const steps = fc.array(
       fc.record({
         name: fc.constantFrom(...names),
@@ -13,7 +13,7 @@ describe('SortedMap', () => {
       }),
       { maxLength: 40, size: 'max' },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (drawn) => {
         const map = new SortedMap();
         const views: { view: FrozenMap; copy: SortedMap }[] = [];

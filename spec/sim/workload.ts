@@ -60,15 +60,7 @@ export interface ClientSettings {
 }
 
 export type KeyRole =
-  | 'mixed'
-  | 'dyn'
-  | 'plain'
-  | 'counter'
-  | 'log'
-  | 'range'
-  | 'moved'
-  | 'tag'
-  | 'exchanged';
+  'mixed' | 'dyn' | 'plain' | 'counter' | 'log' | 'range' | 'moved' | 'tag' | 'exchanged';
 
 type Weights = readonly (readonly [OperationKind, number])[];
 

@@ -5,7 +5,7 @@
  */
 
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { captureKeyEvents } from './key-events.ts';
 import { useRing } from './ring-process.ts';
 import { describeIfInstalled, type Reference, useReference, useServer } from './server-process.ts';
@@ -94,7 +94,7 @@ export function compareWithRedis(title: string, comparison: RedisComparison): vo
     if (random === undefined) return;
     it('gives the same replies as Redis to random command sequences', async () => {
       await fc.assert(
-        fc.asyncProperty(random, fc.constantFrom(...protocols), async (lines, protocol) => {
+        fc.property(random, fc.constantFrom(...protocols), async (lines, protocol) => {
           const script = ['FLUSHALL', ...lines].join('\n');
           const theirs = await transcribe(redis().port, protocol, script);
           const ours = await transcribe(server().port, protocol, script);

@@ -88,7 +88,7 @@ const processView: ProcessView = {
   processId: 4711,
   uptimeMs: 90_061_000,
   os: 'Linux 6.1 x64',
-  nodeVersion: '20.15.0',
+  nodeVersion: '26.0.0',
   executable: '/usr/bin/node',
   configFile: '/etc/redynamo.conf',
   usedMemoryBytes: 2 * 1024 ** 2,

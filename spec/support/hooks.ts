@@ -4,7 +4,7 @@
  * leaks a process or a socket.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { RootHookObject } from 'mocha';
 import { killAll, removeDirectories } from './server-process.ts';
 

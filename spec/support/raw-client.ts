@@ -55,7 +55,7 @@ export class RawClient {
     this.#closed = new Promise((resolve) => socket.once('close', resolve));
     socket.on('error', () => socket.destroy());
     socket.on('close', () => this.#end());
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       this.#chunks.push(chunk);
       this.#bytesCount += chunk.length;
       this.#onBytes?.();

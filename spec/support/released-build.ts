@@ -27,7 +27,7 @@ export function buildRelease(commit: string): string | undefined {
   const isBundled = commit !== oldestRelease;
   const home = buildOnce(commit, commit, isBundled ? ['scripts'] : [], (dir) => {
     if (isBundled) bundle(dir);
-    else execFileSync(join(tools, 'tsc'), ['-p', join(dir, 'lib')], { stdio: 'pipe' });
+    else execFileSync(join(tools, 'tsc'), ['--noCheck', '-p', join(dir, 'lib')], { stdio: 'pipe' });
   });
   return home && join(home, program);
 }
@@ -38,7 +38,7 @@ export function buildReleaseModule(commit: string, files: readonly string[]): st
   const digest = createHash('sha1').update(contents).digest('hex').slice(0, 8);
   const home = buildOnce(`${commit}-${digest}`, commit, ['spec'], (cwd) => {
     const options = ['--bundle', '--packages=external', '--platform=node', '--format=esm'];
-    const args = [...options, '--target=node20', `--outfile=${program}`];
+    const args = [...options, '--target=node26', `--outfile=${program}`];
     execFileSync(join(tools, 'esbuild'), args, { cwd, input: contents, stdio: 'pipe' });
   });
   return home && join(home, program);

@@ -7,6 +7,3 @@ function findRoot(directory: string): string {
 }
 
 export const root = findRoot(import.meta.dirname);
-
-/** Arguments that let node run TypeScript files. */
-export const typeScriptNodeArgs = ['--import', join(root, 'scripts/typescript.mjs')] as const;

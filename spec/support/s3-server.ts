@@ -44,7 +44,6 @@ export class S3Server {
       ...[`-filer.localSocket=${dir}/filer.sock`, `-s3.localSocket=${dir}/s3.sock`],
       ...['-master.volumeSizeLimitMB=64', '-volume.minFreeSpace=0'],
     ]);
-    process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] = 'true';
     this.client = new S3({
       credentials,
       endpoint: `http://127.0.0.1:${firstPort}`,

@@ -1,5 +1,5 @@
 /** Compares BITOP and BITFIELD with redis-server. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { compareWithRedis } from '../support/compare-with-redis.ts';
 import { arbitraryCommand } from './random-commands.ts';
 

@@ -4,7 +4,7 @@ import { readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type ConnectionOptions, connect } from 'node:tls';
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { reservePorts } from '../support/ports.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { root } from '../support/root.ts';
@@ -133,7 +133,7 @@ describe('TLS client certificates', () => {
     const path = join(createTempDirectory(), 'bundle.pem');
     const [first, second] = [read('other.crt'), read('root.crt')];
     await fc.assert(
-      fc.asyncProperty(fc.integer({ min: 28, max: second.length - 3 }), async (length) => {
+      fc.property(fc.integer({ min: 28, max: second.length - 3 }), async (length) => {
         writeFileSync(path, first + second.slice(0, length));
         expect(await trySet({ 'tls-ca-cert-file': path })).to.include('certificate 2 is damaged');
       }),

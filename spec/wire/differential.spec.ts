@@ -5,7 +5,7 @@
  */
 
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { useComparedServer } from '../support/compare-with-redis.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { describeIfInstalled, useRedis } from '../support/server-process.ts';
@@ -60,7 +60,7 @@ describeIfInstalled('redis-server', 'Redynamo compared with redis-server', () =>
 
   it('gives the same replies as Redis to random command sequences', async () => {
     await fc.assert(
-      fc.asyncProperty(randomCommands, fc.constantFrom<Protocol>(2, 3), async (lines, protocol) => {
+      fc.property(randomCommands, fc.constantFrom<Protocol>(2, 3), async (lines, protocol) => {
         const script = ['FLUSHALL', ...lines].join('\n');
         const theirs = await transcribe(redis().port, protocol, script);
         expect(await transcribe(server().port, protocol, script)).to.deep.equal(theirs);

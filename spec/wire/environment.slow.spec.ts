@@ -164,11 +164,12 @@ describe('signal handling and logging', () => {
 
 describe('an unsupported Node.js version', () => {
   it('causes a one-line error that states the required version', async () => {
-    const old = "data:text/javascript,import%20zlib%20from'node:zlib';delete(zlib.crc32)";
+    const old =
+      "data:text/javascript,Object.defineProperty(process.versions,'node',{value:'24.1.0'})";
     const exit = await spawnRedynamo([], ['env', `NODE_OPTIONS=--import=${old}`]).exited;
     expect(exit).to.include({ code: 1, stdout: '' });
     expect(exit.stderr).to.match(
-      /^redynamo: .*: Node.js 20.15, 22.2 or newer is required, .* v[\d.]+\n$/,
+      /^redynamo: .*: Node.js 26 or newer is required, but this is v24\.1\.0\n$/,
     );
   });
 });

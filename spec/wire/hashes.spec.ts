@@ -1,5 +1,5 @@
 /** Compares every hash command with redis-server, including errors and boundary values. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { compareWithRedis } from '../support/compare-with-redis.ts';
 import { arbitraryCommand } from './random-commands.ts';
 

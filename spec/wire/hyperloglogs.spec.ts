@@ -1,6 +1,6 @@
 /** Tests that HyperLogLogs have the same encoding and estimates as in Redis. */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { compareWithRedis } from '../support/compare-with-redis.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { describeIfInstalled, RealRedis, useServer } from '../support/server-process.ts';

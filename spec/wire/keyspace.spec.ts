@@ -1,6 +1,6 @@
 /** Tests the generic key commands on every data type. */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { compareWithRedis } from '../support/compare-with-redis.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { until } from '../support/ring-process.ts';

@@ -1,6 +1,6 @@
 /** Strings that are long enough for segments, compared with redis-server. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { compareWithRedis } from '../support/compare-with-redis.ts';
 
 /** Offsets around the size at which a string is split, and around the ends of its segments. */

@@ -1,5 +1,5 @@
 /** List scenarios for differential tests, in the format of `scenarios.ts`. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 const { raw } = String;
 

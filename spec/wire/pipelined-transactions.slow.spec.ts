@@ -1,6 +1,6 @@
 /** Tests pipelined transactions, where later commands start before earlier ones have committed. */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { RawClient } from '../support/raw-client.ts';
 import { useRing } from '../support/ring-process.ts';
 import { describeIfInstalled, useRedis, useServer } from '../support/server-process.ts';
@@ -63,7 +63,7 @@ describeIfInstalled('redis-server', 'pipelined transactions', () => {
     it(`return the same replies as redis-server when ${what} must be loaded from disk`, async () => {
       const pipelines = fc.array(one, { minLength: 30, maxLength: 60 });
       await fc.assert(
-        fc.asyncProperty(pipelines, async (requests) => {
+        fc.property(pipelines, async (requests) => {
           for (const { port } of [redis(), server()])
             await runPipeline(port, ['FLUSHALL', ...setup]);
           await server().stop();
@@ -121,7 +121,7 @@ describeIfInstalled('redis-server', 'pipelines in a ring', () => {
 
   it('return the same replies as redis-server for any mix of data types', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(mixedTypeRequest, { minLength: 4, maxLength: 20, size: 'max' }),
         fc.nat(2),
         async (lines, at) => {

@@ -3,7 +3,7 @@
  * results. To keep two servers comparable, it avoids TTLs shorter than minutes, commands with
  * random replies, and the known differences in `known-differences.ts`.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 const key = fc.constantFrom('a', 'b', 'c', '"\\x00\\xff"');
 const integer = fc.oneof(

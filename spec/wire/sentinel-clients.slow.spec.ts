@@ -144,8 +144,7 @@ describeIfInstalled('python3-redis', 'Sentinel clients of a ring', () => {
     const events = await RawClient.connect(firstPort + survivor);
     await events.command('PSUBSCRIBE', '*');
     const receive = async (event: string): Promise<void> => {
-      for (let last = ''; !last.startsWith(`pmessage,*,${event}`); )
-        last = `${await events.next()}`;
+      for (let last = ''; !last.startsWith(`pmessage,*,${event}`);) last = `${await events.next()}`;
     };
     await ring.node(killed).kill('SIGKILL');
     await receive(`+switch-master,${name} ${host} ${ring.node(killed).port} ${host} `);

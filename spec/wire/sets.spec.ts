@@ -1,6 +1,6 @@
 /** Compares every set command with redis-server, including errors and boundary values. */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { compareWithRedis } from '../support/compare-with-redis.ts';
 import { useServer } from '../support/server-process.ts';
 import { transcribe } from '../support/transcript.ts';

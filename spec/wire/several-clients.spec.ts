@@ -5,7 +5,7 @@
  */
 
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { useComparedServer } from '../support/compare-with-redis.ts';
 import { encodeRequest, RawClient } from '../support/raw-client.ts';
 import { splitFrames } from '../support/resp-frames.ts';
@@ -154,7 +154,7 @@ describeIfInstalled('redis-server', 'Several clients', () => {
 
   it('receive the same replies, wakeups and invalidations as on redis-server', async () => {
     await fc.assert(
-      fc.asyncProperty(randomSteps, async (steps) => {
+      fc.property(randomSteps, async (steps) => {
         const theirs = await ClientGroup.connect(redis().port);
         const ours = await ClientGroup.connect(server().port);
         try {

@@ -1,5 +1,5 @@
 /** Stream scenarios for differential tests, in the format of `scenarios.ts`. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { arbitraryCommand } from './random-commands.ts';
 
 const { raw } = String;

@@ -4,7 +4,7 @@
  */
 
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { useComparedServer } from '../support/compare-with-redis.ts';
 import { describeIfInstalled, useReference } from '../support/server-process.ts';
 import { type Protocol, transcribe } from '../support/transcript.ts';
@@ -48,7 +48,7 @@ for (const { reference, commands } of comparisons)
       const protocol = fc.constantFrom<Protocol>(2, 3);
       const caller = fc.constantFrom(...callers);
       await fc.assert(
-        fc.asyncProperty(commands, protocol, caller, async (lines, version, called) => {
+        fc.property(commands, protocol, caller, async (lines, version, called) => {
           const requests = lines.map((line) => line.replace(/^@?/, (mark) => mark + called));
           const script = ['FLUSHALL', createKeysScript, ...requests, readAllKeysScript].join('\n');
           const theirs = await transcribe(redis().port, version, script);

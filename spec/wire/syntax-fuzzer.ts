@@ -3,7 +3,7 @@
  * case, missing or extra arguments, boundary values and keys of every type. Blocking commands,
  * nondeterministic commands and commands with their own generator are excluded.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { commandTable } from '../../lib/commands/dispatch/table.ts';
 import { parseSyntax, type SyntaxArgument } from '../../lib/commands/server/syntax.ts';
 

@@ -1,6 +1,6 @@
 /** Compares ACL rules, permission checks and their error messages with redis-server. */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { compareWithRedis } from '../support/compare-with-redis.ts';
 import { RawClient, type RawReply } from '../support/raw-client.ts';
 import { describeIfInstalled, useRedis, useServer } from '../support/server-process.ts';

@@ -18,26 +18,25 @@ export const sharedReads: OnReadOpts = {
   },
 };
 
-/** Node passes `handle` to this constructor internally, but its type declarations omit it. */
-type Options = SocketConstructorOpts & { readonly handle: object; readonly onread: OnReadOpts };
+/** The constructor also takes a connected handle, although its type names only a bound one. */
+type Handle = NonNullable<SocketConstructorOpts['handle']>;
 
 /**
  * Returns a replacement for a socket accepted with `pauseOnConnect`. Node supports `onread` only
- * for outgoing sockets, so the handle is moved to a new socket. If the handle lacks the internals
- * of Node 20, returns the original socket, which reads normally.
+ * for outgoing sockets, so the handle is moved to a new socket. If the handle lacks the expected
+ * internals, returns the original socket, which reads normally.
  */
 export function withSharedReads(accepted: Socket): Socket {
   const handle: unknown = Reflect.get(accepted, '_handle');
   if (!canShare(handle)) return accepted.resume();
   const { allowHalfOpen } = accepted;
   Reflect.set(accepted, '_handle', null);
-  const options: Options = { handle, allowHalfOpen, onread: sharedReads };
-  const socket = new Socket(options);
+  const socket = new Socket({ handle, allowHalfOpen, onread: sharedReads });
   // The server must keep counting the connection until it closes.
   Reflect.set(socket, '_server', Reflect.get(accepted, '_server'));
   return socket;
 }
 
-function canShare(handle: unknown): handle is object {
+function canShare(handle: unknown): handle is Handle {
   return typeof handle === 'object' && handle !== null && 'useUserBuffer' in handle;
 }

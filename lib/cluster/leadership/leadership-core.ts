@@ -76,14 +76,7 @@ export type LeadershipEvent =
 
 /** Asynchronous work. Starting a task discards all further events of the previous one. */
 export type LeadershipTask =
-  | 'probe'
-  | 'acquire'
-  | 'drain'
-  | 'drainLocal'
-  | 'announce'
-  | 'flush'
-  | 'rest'
-  | 'recover';
+  'probe' | 'acquire' | 'drain' | 'drainLocal' | 'announce' | 'flush' | 'rest' | 'recover';
 
 export type StepDownReason = 'startup' | 'unfit' | 'interrupted' | 'shutdown';
 

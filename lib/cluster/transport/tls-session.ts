@@ -158,7 +158,7 @@ export class TlsSession {
 /**
  * Node.js completes one TLS write per turn of the event loop, which would hold back the heartbeats
  * of a long command until peers had marked this node down. Returns a function that completes the
- * current write at once, or does nothing if the runtime lacks the internals of Node 20.
+ * current write at once, or does nothing if the runtime lacks the expected internals.
  */
 function writeCompleter(stream: TLSSocket): () => void {
   const adapter = Reflect.get(stream, '_handle')?._parentWrap;

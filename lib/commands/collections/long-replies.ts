@@ -113,7 +113,7 @@ async function* fetchParts(
   const dump = call.canonicalCommands.findByFullName('dyn.dump')?.row.handler;
   assert(dump !== undefined, 'the command table must contain dyn.dump');
   const isFlat = shape === 'map' || (shape === 'pairs' && call.session.protocol === 2);
-  for (let cursor = firstCursor; cursor !== finalCursor; ) {
+  for (let cursor = firstCursor; cursor !== finalCursor;) {
     const request = [Buffer.from('dyn.dump'), key, Buffer.from(cursor)];
     const [next, piece] = (await dump(call, request)) as readonly [Reply, Buffer];
     // The header follows the first piece, so that an early failure is an ordinary error reply.

@@ -28,7 +28,7 @@ const droppedOptions = new Map(Object.entries({ limit: 1, idmpauto: 1, idmp: 2 }
 
 function withoutReplayOptions(args: Args): Args {
   const kept = args.slice(0, 2);
-  for (let at = 2; ; ) {
+  for (let at = 2; ;) {
     const word = toKeyword(args[at]);
     const values = keptOptions.get(word) ?? droppedOptions.get(word);
     if (values === undefined) return kept.concat(args.slice(at));

@@ -52,7 +52,7 @@ async function* readDatabase(
   do {
     const page = await call.coordinator.scan(db, cursor, maxScanPageKeys, { scope: 'whole ring' });
     const wanted = page.keys.filter((key) => fromSlot === 0 || placement.slotOf(key) >= fromSlot);
-    for (let from = 0; from < wanted.length; ) {
+    for (let from = 0; from < wanted.length;) {
       const keys = wanted.slice(from, from + count);
       const reads = groupByCoordinator(call, db, keys).map((group) =>
         read(withNewSession(call, db), group),

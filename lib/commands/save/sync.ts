@@ -36,7 +36,7 @@ const noReplicas =
 const replconf: Handler = ({ session }, args) => {
   if (args.length % 2 === 0) throw new RedisError(syntaxError);
   const options = { ...(optionsBySession.get(session) ?? defaultOptions) };
-  for (const reader = new OptionReader(args, 1); !reader.done; ) {
+  for (const reader = new OptionReader(args, 1); !reader.done;) {
     const [name, value] = [reader.value().toString('utf8', 0, 128), reader.value()];
     switch (name.toLowerCase()) {
       case 'capa':

@@ -72,7 +72,7 @@ export function findBit(value: StringView, bit: 0 | 1, firstBit: number, lastBit
 
 function findIn({ bytes, first, last }: Window, bit: 0 | 1): number {
   const skippableByte = bit === 1 ? 0x00 : 0xff;
-  for (let at = first; at <= last; ) {
+  for (let at = first; at <= last;) {
     if ((at & 7) === 0 && bytes[at >>> 3] === skippableByte) at += 8;
     else if (bitIn(bytes, at) === bit) return at;
     else at += 1;

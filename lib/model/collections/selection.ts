@@ -159,7 +159,7 @@ export function* unselectedBatches(
     return;
   }
   const index = skipped.indexIn(source);
-  for (let rank = 0; ; ) {
+  for (let rank = 0; ;) {
     let end = index.size;
     for (const [from, to] of skipped.spans(index)) {
       if (from <= rank) rank = Math.max(rank, to);

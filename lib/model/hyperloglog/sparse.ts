@@ -44,7 +44,7 @@ export const emptySparseRegisters: Buffer = Buffer.from(encodeRun(0, registerCou
  */
 export function mergeRuns(runs: Buffer, registers: Uint8Array): boolean {
   let register = 0;
-  for (let at = 0; at < runs.length; ) {
+  for (let at = 0; at < runs.length;) {
     const { bytes, length, rank } = decodeRun(runs, at);
     if (register + length > registerCount) return false;
     for (let index = register; rank > 0 && index < register + length; index += 1) {

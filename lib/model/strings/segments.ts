@@ -62,7 +62,7 @@ interface Generation {
 /** Returns the set of segments that forms the current value, or undefined if only obsolete ones remain. */
 export function findGeneration(source: SegmentSource): Generation | undefined {
   const ranked = source.ranked('name');
-  for (let end = source.size; end > 0; ) {
+  for (let end = source.size; end > 0;) {
     const last = ranked.nameAt(end - 1) as string;
     const name = last.slice(0, generationBytes);
     const anchor = source.get(name);
@@ -118,7 +118,7 @@ export class SegmentReader implements StringView {
   read(from: number, to: number): Buffer {
     const { segmentBytes } = this;
     const bytes = Buffer.alloc(to - from);
-    for (let at = from; at < to; ) {
+    for (let at = from; at < to;) {
       const index = Math.floor(at / segmentBytes);
       const start = index * segmentBytes;
       writeLatin1(bytes, at - from, this.segmentAt(index).slice(at - start, to - start));
@@ -170,7 +170,7 @@ export class SegmentedString extends SegmentReader {
   write(offset: number, bytes: Buffer): void {
     const { segmentBytes } = this;
     const end = offset + bytes.length;
-    for (let at = offset; at < end; ) {
+    for (let at = offset; at < end;) {
       const index = Math.floor(at / segmentBytes);
       const start = index * segmentBytes;
       const next = Math.min(end, start + segmentBytes);

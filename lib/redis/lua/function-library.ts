@@ -89,7 +89,7 @@ function parseNamedArgs(given: LuaValue): Registered {
     );
   }
   let found: Partial<Registered> = {};
-  for (const steps = iteratePairs(given); steps.next(); ) {
+  for (const steps = iteratePairs(given); steps.next();) {
     const { key, value } = steps;
     if (!isStringLike(key)) {
       return raiseRedisError('named argument key given to redis.register_function is not a string');

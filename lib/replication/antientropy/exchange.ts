@@ -208,7 +208,7 @@ export class AntiEntropyExchange {
     const leafHash = trees.leaf(leaf);
     const sum = { low: 0, high: 0 };
     const { to } = leafKeyRange(leaf);
-    for (let { from } = leafKeyRange(leaf); from.compare(to) < 0; ) {
+    for (let { from } = leafKeyRange(leaf); from.compare(to) < 0;) {
       const { end, hash } = await reader.sum({ from, to });
       const request = encodeLeafSegmentRequest({ version, from, to: end, hash });
       const theirs = decodeLeafSegment(await this.#request(peerKinds.leafSegment, request));

@@ -176,7 +176,7 @@ export class LeafReader {
     visit: (row: StorageEntry, hash: Hash64 | undefined) => void,
   ): Promise<Buffer | undefined> {
     try {
-      for (let count = 0; ; ) {
+      for (let count = 0; ;) {
         const rows = await cursor.next(Math.min(rowsPerRead, maxRows - count));
         for (const row of rows) visit(row, this.#hashOf(row));
         count += rows.length;

@@ -55,7 +55,7 @@ async function* readInTimestampOrder(
 ): AsyncGenerator<readonly HintBatch[], Buffer | undefined> {
   const id = topLevelKeyId(firstPage[0].recordKey);
   const entries: HintPosition[] = [];
-  for (let page: readonly Hint[] = firstPage; page.length > 0; ) {
+  for (let page: readonly Hint[] = firstPage; page.length > 0;) {
     for (const { recordKey, record, row } of page) {
       // The metadata goes first, because it determines whether the elements have expired.
       const timestamp = recordKey.isElement ? maxTimestampInRow(row) : 0;

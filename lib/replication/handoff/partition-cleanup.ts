@@ -188,7 +188,7 @@ export class PartitionCleanup {
     const slotsPerPartition = slotCount / ring.readLayout.partitions;
     let remaining = 0;
     let resumeAfter: Buffer | undefined;
-    for (let slots = range; slots.from < slots.to; ) {
+    for (let slots = range; slots.from < slots.to;) {
       await background.slice();
       if (this.#worker.isStopped || !this.#options.mayDrop()) return remaining + 1;
       const { records, corrupt, next } = await this.#pages.page(resumeAfter, slots, pageLimits);

@@ -49,10 +49,6 @@ export class OperationCounts {
   elementsReturned = 0;
   readRepairs = 0;
   hintsDelivered = 0;
-  /** Transactions that this node has stored for another coordinator. Never reset. */
-  replicatedTransactions = 0;
-  /** Requests that other nodes have forwarded to this one. Never reset. */
-  forwardedRequests = 0;
   /** Anti-entropy counters (replication/antientropy/anti-entropy-deps.ts). Never reset. */
   readonly sync = { exchanges: 0, recordsSent: 0, recordsRepaired: 0 };
   /** Number of read repairs in flight. Never reset. */

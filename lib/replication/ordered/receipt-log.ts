@@ -78,7 +78,7 @@ export class ReceiptLog {
     const found: Buffer[] = [];
     for (const { bytes, length, lastAddedAtMs } of this.#pages.toReversed()) {
       if (lastAddedAtMs < sinceMs || wanted.size === 0) break;
-      for (const reader = new ByteReader('a receipt', bytes, 0, length); !reader.isAtEnd; ) {
+      for (const reader = new ByteReader('a receipt', bytes, 0, length); !reader.isAtEnd;) {
         const start = reader.at;
         const origin = reader.u48();
         const sequence = reader.u48();

@@ -120,7 +120,7 @@ export class SlotHoldings {
     if (fetched === undefined) return;
     const fetching = { slot };
     this.#fetching = fetching;
-    fetched.then((hasAll) => {
+    void fetched.then((hasAll) => {
       if (this.#fetching !== fetching) return;
       this.#fetching = undefined;
       if (hasAll) this.#heldUntilMs[slot] = Number.POSITIVE_INFINITY;

@@ -64,7 +64,7 @@ function requireStored(statuses: Buffer): void {
 
 function ownedPops(ring: RingView, bytes: Buffer, heartbeat: () => void): readonly PopEntry[] {
   const pops: PopEntry[] = [];
-  for (const reader = new ByteReader('a pop', bytes); !reader.isAtEnd; ) {
+  for (const reader = new ByteReader('a pop', bytes); !reader.isAtEnd;) {
     const pop = readPop(reader, heartbeat);
     const first = pop.popped[0];
     if (first !== undefined && ring.isOwner(first.recordKey.slot)) pops.push(pop);

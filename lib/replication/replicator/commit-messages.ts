@@ -51,8 +51,7 @@ export interface CommitHeader {
 
 /** A record to send: a row as it is stored, or an encoded record. */
 export type OutgoingRecord =
-  | Pick<StagedRow, 'recordKey' | 'row'>
-  | Pick<CommittedRecord, 'recordKey' | 'bytes'>;
+  Pick<StagedRow, 'recordKey' | 'row'> | Pick<CommittedRecord, 'recordKey' | 'bytes'>;
 
 export function bytesOf(record: OutgoingRecord): Buffer {
   return 'row' in record ? encodedRecordInRow(record.row) : record.bytes;

@@ -18,7 +18,6 @@ import type { CommitWaiter } from '../../storage/engine/write-batch.ts';
 import type { ReplicaStore } from '../../storage/replica/record-store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { LeaseGrantor } from '../locks/lease-grantor.ts';
-import type { OperationCounts } from '../operations/operation-counts.ts';
 import { hasUnseenWinner } from '../operations/update-core.ts';
 import type { UnackedPops } from '../pops/unacked-pops.ts';
 import type { UnfencedWrites } from '../quorum/unfenced-writes.ts';
@@ -26,7 +25,6 @@ import type { CommittedRecord, CommittedTransaction } from './commit-messages.ts
 import { commitStatus, decodeCommits } from './commit-messages.ts';
 
 export interface CommitServiceDeps {
-  readonly counts: Pick<OperationCounts, 'replicatedTransactions'>;
   readonly grantor: Pick<LeaseGrantor, 'trackCommit'>;
   readonly records: ReplicaStore;
   readonly replica: Replica;
@@ -62,7 +60,6 @@ export function storeTransactions(
   isChosen = false,
 ): Deferred<Buffer> {
   const { replica, transport } = deps;
-  deps.counts.replicatedTransactions += transactions.length;
   let recordCount = 0;
   for (const { records } of transactions) recordCount += records.length;
   transport.announceBusy(estimateWorkMs(recordCount));

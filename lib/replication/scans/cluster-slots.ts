@@ -87,7 +87,7 @@ export function encodeDisplacedKeys(found: readonly DisplacedKeys[]): Buffer {
 
 export function decodeDisplacedKeys(body: Buffer): readonly DisplacedKeys[] {
   const found: DisplacedKeys[] = [];
-  for (const reader = new ByteReader('a list of displaced keys', body); !reader.isAtEnd; ) {
+  for (const reader = new ByteReader('a list of displaced keys', body); !reader.isAtEnd;) {
     const slot = reader.varint();
     if (slot >= slotCount) throw reader.error('has an invalid slot number');
     found.push({ slot, count: reader.varint() });

@@ -22,8 +22,7 @@ const nodeIdBytes = 20;
 const maxStreams = 4096;
 
 export type SnapshotRequest =
-  | { readonly op: Exclude<(typeof operations)[number], 'read'>; readonly id: number }
-  | ReadRequest;
+  { readonly op: Exclude<(typeof operations)[number], 'read'>; readonly id: number } | ReadRequest;
 
 export interface ReadRequest {
   readonly op: 'read';

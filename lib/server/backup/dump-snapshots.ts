@@ -100,7 +100,7 @@ class SnapshotReader implements DumpSnapshot {
 
   async *pieces(readLive: LiveKeys): AsyncGenerator<DumpPiece> {
     let fromSlot = 0;
-    for (let replacements = 0; fromSlot < slotCount && this.#snapshot !== undefined; ) {
+    for (let replacements = 0; fromSlot < slotCount && this.#snapshot !== undefined;) {
       const part = await this.#copy(this.#snapshot, fromSlot).catch(reasonOf);
       if (typeof part === 'string') {
         replacements += 1;

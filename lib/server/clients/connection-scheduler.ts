@@ -1,6 +1,6 @@
 /**
  * Shares event-loop time fairly among connections. In each iteration, the loop reads all readable
- * sockets before it accepts a single new connection (libuv in Node 20) and handles completed disk
+ * sockets before it accepts a single new connection and handles completed disk
  * writes. If fifty busy connections took 2 ms each, an iteration would last 100 ms, and a client
  * queued behind a few dozen other new clients would wait for seconds. All connections therefore
  * share one time budget.

@@ -200,7 +200,7 @@ export class Connection implements Client, SchedulableConnection, ReplyReceiver,
     if (this.#inputEnded && this.#deps.scheduler.recentlyStalled) this.#close();
     if (this.#state === 'closed') return nowMs;
     this.session.lastClockMs = nowMs;
-    for (let started = 0; this.#hasCapacity() && this.#startNext(); ) {
+    for (let started = 0; this.#hasCapacity() && this.#startNext();) {
       started += 1;
       if (this.#isTimeSliceSpent(started, nowMs)) {
         this.#queued = true;

@@ -41,7 +41,7 @@ export function spawnDaemon(args: readonly string[], printError: (text: string) 
 export function reportStartupResult(result: StartupResult): void {
   if (!isDaemon || !process.connected) return;
   process.send?.(result);
-  if (result.fault === undefined) process.disconnect();
+  if (result.fault === undefined) process.disconnect?.();
 }
 
 /** Writes `pidfile` and removes it on exit. A failure is logged but does not prevent startup. */

@@ -65,8 +65,6 @@ export interface LaunchedNode {
   readonly port: number;
   /** The port for connections from other nodes. */
   readonly peerPort: number;
-  /** See `Node.countCommands`. */
-  countCommands(): number;
   /** See `Node.isTransferring`. */
   isTransferring(): boolean;
   /** Shuts the node down gracefully. Idempotent. */
@@ -210,7 +208,6 @@ export async function launch(
     get peerPort() {
       return peerPort;
     },
-    countCommands: () => node?.countCommands() ?? 0,
     isTransferring: () => node?.isTransferring() ?? false,
     stop,
   };

@@ -6,8 +6,7 @@ import { noop } from '../../base/maybe-promise.ts';
 import { SourceError, type SourceSocket } from '../live-import/source-link.ts';
 
 export type SocketAddress =
-  | { readonly host: string; readonly port: number }
-  | { readonly path: string };
+  { readonly host: string; readonly port: number } | { readonly path: string };
 
 /** A failure to connect is reported by the first `read`. */
 export function connectToSource(address: SocketAddress, tls?: ConnectionOptions): SourceSocket {

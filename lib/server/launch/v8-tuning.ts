@@ -1,8 +1,10 @@
 /** Adjusts V8's garbage collector and compiler. These settings affect the whole process. */
 
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
-import { CompilerPacing, longTickMs, samplePeriodMs } from './compiler-pacing.ts';
 import { heapGrowthPercent, type MemoryNeeds, standardGrowthPercent } from './heap-pacing.ts';
+
+const samplePeriodMs = 250;
+const longTickMs = 200;
 
 export function tuneMemory(): void {
   // Few objects survive a scavenge, so parallel scavenging costs more than it saves. Disabling it
@@ -44,35 +46,19 @@ export function tuneCompilerForSingleNode(): void {
 
 /**
  * In a ring, a request passes through far more functions than on a single node, so compiling them is a
- * cost of its own. `countCommands` returns the number of commands that the node has executed.
+ * cost of its own.
  */
-export function tuneCompilerForRing(countCommands: () => number): CompilerPacing | undefined {
+export function tuneCompilerForRing(): void {
   // Each is called too rarely to leave the interpreter soon. Starting with baseline code saves about
   // 7% of the CPU time of a new process that serves a job queue.
   setFlagsFromString('--always-sparkplug');
   // Most loops run once or twice. Without a second copy of each, a new process needs about 7% less CPU
   // time, and the optimized code is just as fast.
   setFlagsFromString('--no-turbo-loop-peeling');
-  if (process.versions.v8.startsWith('11.3.')) return scheduleOptimization(countCommands);
   raiseInliningBudget();
-  return undefined;
 }
 
 /** V8 would stop inlining early in a chain of calls. Twice the budget saves 10 to 15% on the main thread. */
 function raiseInliningBudget(): void {
   setFlagsFromString('--max-inlined-bytecode-size-cumulative=2000');
-}
-
-/** Uses flags of the V8 in Node.js 20, which later versions lack. */
-function scheduleOptimization(countCommands: () => number): CompilerPacing {
-  // By default, V8 optimizes large functions much later than small ones. This removes most of that delay.
-  setFlagsFromString('--bytecode-size-allowance-per-tick=2000');
-  // A function gains a tick whenever it has executed this many bytes of bytecode.
-  setFlagsFromString('--interrupt-budget=16000');
-  const pacing = new CompilerPacing(({ ticks, earlyBytes }) => {
-    setFlagsFromString(`--ticks-before-optimization=${ticks}`);
-    setFlagsFromString(`--max-bytecode-size-for-early-opt=${earlyBytes}`);
-  });
-  setInterval(() => pacing.sample(countCommands()), samplePeriodMs).unref();
-  return pacing;
 }

@@ -186,8 +186,6 @@ export interface Node {
   readonly election: MasterElection | undefined;
   /** Collects the node's state for `/metrics`. */
   measure(): Promise<NodeSnapshot>;
-  /** Returns the number of commands executed. A write replicated from a peer counts as half of one. */
-  countCommands(): number;
   /** True while this node buffers a large collection that is being dumped or restored. */
   isTransferring(): boolean;
   report(): Promise<RingReport>;
@@ -342,8 +340,6 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
     commandDeps,
     election,
     measure: createMetricsCollector(components, dispatch),
-    countCommands: () =>
-      dispatch.statistics.commands + (counts.replicatedTransactions + counts.forwardedRequests) / 2,
     isTransferring: () => !commandDeps.disk.transfers.isEmpty,
     report: () => reporter.report(),
     activity,

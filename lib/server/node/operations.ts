@@ -114,7 +114,6 @@ export class Operations {
     const { unackedPops } = this;
     const { locator, replica, ring, settings, store, transport } = deps;
     this.commits = {
-      counts: deps.counts,
       grantor,
       records: replica.staging,
       replica,

@@ -147,7 +147,7 @@ export class BackgroundScan {
    */
   async #scanSlots(snapshot: Snapshot, visitor: RecountVisitor): Promise<void> {
     const slots = 2 ** 16;
-    for (let slot = 0; slot < slots && !this.#stopped; ) {
+    for (let slot = 0; slot < slots && !this.#stopped;) {
       const step = slot < usedSlots ? (this.#options.slotsPerCursor?.() ?? slots) : slots;
       const end = Math.min(slots, slot + step);
       const failedSlot = await this.#scanRange(snapshot, slotRange(slot, end), visitor, slot);

@@ -122,7 +122,7 @@ export class WriteFence {
   }
 
   async #retryWithBackoff(warning: string, step: () => Promise<void>): Promise<void> {
-    for (let delayMs = minBackOffMs; !this.#stopped; ) {
+    for (let delayMs = minBackOffMs; !this.#stopped;) {
       try {
         await step();
         return;

@@ -68,7 +68,7 @@ export function countNewPackedElements(previous: Buffer | undefined, row: Buffer
   let count = 0;
   for (const pack of activePacksInRow(row)) {
     if (includesPack(known, pack)) continue;
-    for (const cursor = new PackCursor(pack); cursor.next(); ) count += 1;
+    for (const cursor = new PackCursor(pack); cursor.next();) count += 1;
   }
   return count;
 }

@@ -79,7 +79,7 @@ export function readPacks(value: Buffer): readonly Pack[] {
   if (end === 1) return noPacks;
   if (end > value.length || end <= firstPackAt) throw new CodecError('a pack is truncated');
   const packs: Pack[] = [];
-  for (const reader = new ByteReader('a pack', value, firstPackAt, end); !reader.isAtEnd; ) {
+  for (const reader = new ByteReader('a pack', value, firstPackAt, end); !reader.isAtEnd;) {
     const dot = { actor: reader.u48(), timestamp: reader.timestamp() };
     if (!isDot(dot)) throw reader.error('has an invalid dot');
     const kind = reader.byte();

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { forEachConcurrently } from '../../../lib/base/runtime/for-each-concurrently.ts';
 
 const waitMicrotasks = async (count: number): Promise<void> => {
@@ -10,7 +10,7 @@ describe('forEachConcurrently', () => {
   it('runs each item once, in order, within the concurrency limit', async () => {
     const items = fc.array(fc.nat(20), { maxLength: 30 });
     await fc.assert(
-      fc.asyncProperty(items, fc.integer({ min: 1, max: 5 }), async (lengths, count) => {
+      fc.property(items, fc.integer({ min: 1, max: 5 }), async (lengths, count) => {
         const started: number[] = [];
         let inFlight = 0;
         let peak = 0;

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { WeightedSemaphore } from '../../../lib/base/runtime/weighted-semaphore.ts';
 
 describe('WeightedSemaphore', () => {
@@ -11,7 +11,7 @@ describe('WeightedSemaphore', () => {
   });
 
   it('starts tasks in order, and only while the weight in flight is below the limit', async () => {
-    const property = fc.asyncProperty(fc.array(work, { maxLength: 30 }), async (tasks) => {
+    const property = fc.property(fc.array(work, { maxLength: 30 }), async (tasks) => {
       const semaphore = new WeightedSemaphore(maxWeight);
       const started: number[] = [];
       let inFlight = 0;

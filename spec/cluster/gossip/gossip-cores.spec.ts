@@ -1,6 +1,6 @@
 /** Tests suspicion timeouts, local health, the rumour queue and gossip message encoding. */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
 import {
   decodeGossipMessage,
@@ -36,9 +36,9 @@ describe('suspicion timeout', () => {
     for (const present of [1, 2, 3]) expect(suspicionTimeoutMs(1, present, 500)).to.equal(2000);
   });
 
-  it('never increases with more accusers or decreases with more members', () => {
+  it('never increases with more accusers or decreases with more members', async () => {
     const counts = fc.integer({ min: 4, max: 5000 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 6 }), counts, counts, (accusers, a, b) => {
         const [few, many] = [Math.min(a, b), Math.max(a, b)];
         expect(suspicionTimeoutMs(accusers + 1, few, 500)).to.be.at.most(
@@ -53,8 +53,8 @@ describe('suspicion timeout', () => {
 });
 
 describe('LocalHealth', () => {
-  it('keeps the health score within its bounds', () => {
-    fc.assert(
+  it('keeps the health score within its bounds', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.integer({ min: -3, max: 3 })), (changes) => {
         const health = new LocalHealth(0);
         for (const by of changes) {
@@ -93,9 +93,9 @@ describe('RumourQueue', () => {
     expect(rumours.take(100, 4).map(String)).to.deep.equal(['a2', 'c1', 'b1']);
   });
 
-  it("sends each member's latest rumour up to the retransmit limit, for any message size", () => {
+  it("sends each member's latest rumour up to the retransmit limit, for any message size", async () => {
     const adds = fc.array(fc.tuple(fc.nat(5), fc.nat(9)), { minLength: 1, maxLength: 30 });
-    fc.assert(
+    await fc.assert(
       fc.property(
         adds,
         fc.integer({ min: 1, max: 9 }),

@@ -1,6 +1,6 @@
 /** Property tests for merging and encoding member entries. */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
 import {
   decodeMemberEntry,
@@ -40,8 +40,8 @@ function entry(state: MemberEntry['state'], incarnation: number): MemberEntry {
 }
 
 describe('member entries', () => {
-  it('merges commutatively, associatively and idempotently', () => {
-    fc.assert(
+  it('merges commutatively, associatively and idempotently', async () => {
+    await fc.assert(
       fc.property(entries, entries, entries, (a, b, c) => {
         expect(mergeEntries(a, b)).to.deep.equal(mergeEntries(b, a));
         expect(mergeEntries(mergeEntries(a, b), c)).to.deep.equal(
@@ -56,8 +56,8 @@ describe('member entries', () => {
     );
   });
 
-  it('produces a merged entry that neither input supersedes', () => {
-    fc.assert(
+  it('produces a merged entry that neither input supersedes', async () => {
+    await fc.assert(
       fc.property(entries, entries, (a, b) => {
         const merged = mergeEntries(a, b);
         expect(supersedes(a, merged)).to.equal(false);
@@ -98,8 +98,8 @@ describe('member entries', () => {
     expect(mergeEntries(a, entry('alive', 4)).cloneNonces).to.deep.equal([]);
   });
 
-  it('round-trips an entry through its encoding', () => {
-    fc.assert(
+  it('round-trips an entry through its encoding', async () => {
+    await fc.assert(
       fc.property(entries, (a) => {
         expect(decodeMemberEntry(encodeMemberEntry(a))).to.deep.equal(a);
       }),
@@ -107,12 +107,12 @@ describe('member entries', () => {
     expect(encodeMemberEntry(entry('alive', 2 ** 40)).length).to.be.below(100);
   });
 
-  it('throws only CodecError for truncated or corrupt input', () => {
+  it('throws only CodecError for truncated or corrupt input', async () => {
     const bytes = encodeMemberEntry({ ...entry('alive', 9), cloneNonces: [3, 4] });
     for (let at = 0; at < bytes.length; at += 1) {
       expect(() => decodeMemberEntry(bytes.subarray(0, at))).to.throw(CodecError);
     }
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(bytes.length - 1), fc.nat(255), (at, value) => {
         const damaged = Buffer.from(bytes);
         damaged[at] = value;

@@ -1,6 +1,6 @@
 /** Tests the member table and the digests that locate differences between two tables. */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { gossipStates, type MemberEntry } from '../../../lib/cluster/gossip/member-entry.ts';
 import { bucketIndexOf, MemberTable } from '../../../lib/cluster/gossip/member-table.ts';
 import { createMemberEntry, testNodeId } from './gossip-harness.ts';
@@ -20,8 +20,8 @@ function tableOf(entries: Iterable<MemberEntry>): MemberTable {
 }
 
 describe('MemberTable', () => {
-  it('computes the same digests regardless of update order', () => {
-    fc.assert(
+  it('computes the same digests regardless of update order', async () => {
+    await fc.assert(
       fc.property(puts, (changes) => {
         const entries = changes.map(({ index, ...change }) => createMemberEntry(index, change));
         const table = tableOf(entries);

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   initialState,
   type LeadershipEvent,
@@ -108,21 +108,21 @@ describe('the leadership state machine', () => {
     });
   }
 
-  it('coordinates only in an odd term, and never directly after a pause', () => {
+  it('coordinates only in an odd term, and never directly after a pause', async () => {
     const property = fc.property(histories, (events) => {
       const state = stateAfter(events);
       if (phaseRules[state.phase].coordinates)
         expect(isCoordinatingTerm(state.term)).to.equal(true);
       expect(phaseRules[stateAfter(['paused', 'done'], state).phase].coordinates).to.equal(false);
     });
-    fc.assert(property, { numRuns: 1000 });
+    await fc.assert(property, { numRuns: 1000 });
   });
 
-  it('stops in an even term from any state, whatever else happens', () => {
+  it('stops in an even term from any state, whatever else happens', async () => {
     const property = fc.property(histories, histories, (earlier, later) => {
       const { phase, term } = stateAfter([...earlier, 'stop', ...later, 'done', 'done', 'done']);
       expect([phase, isCoordinatingTerm(term)]).to.deep.equal(['stopped', false]);
     });
-    fc.assert(property, { numRuns: 1000 });
+    await fc.assert(property, { numRuns: 1000 });
   });
 });

@@ -1,7 +1,7 @@
 /** Tests the detection of a member whose latency makes it a poor coordinator. */
 
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { RemoteNodeDetector } from '../../../lib/cluster/leadership/remoteness.ts';
 
 /**
@@ -39,9 +39,9 @@ describe('remote member detection', () => {
     expect(remote(1, 1, undefined)).to.deep.equal([]);
   });
 
-  it('never flags a member that is within 50 ms of a peer', () => {
+  it('never flags a member that is within 50 ms of a peer', async () => {
     const ms = fc.nat({ max: 50 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(ms, { minLength: 1, maxLength: 8 }), (nearest) => {
         expect(remote(...nearest)).to.deep.equal([]);
       }),

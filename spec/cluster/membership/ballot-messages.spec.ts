@@ -1,6 +1,6 @@
 /** Tests the Paxos message codecs, including malformed input. */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
 import {
   type BallotReply,
@@ -83,16 +83,16 @@ for (const [name, arbitrary, encode, decode] of codecs) {
     const values = arbitrary as fc.Arbitrary<never>;
     const write = encode as (value: never) => Buffer;
 
-    it('round-trips any value', () => {
-      fc.assert(
+    it('round-trips any value', async () => {
+      await fc.assert(
         fc.property(values, (value) => {
           expect(decode(write(value))).to.deep.equal(value);
         }),
       );
     });
 
-    it('returns a value that does not reference the input buffer', () => {
-      fc.assert(
+    it('returns a value that does not reference the input buffer', async () => {
+      await fc.assert(
         fc.property(values, (value) => {
           const bytes = write(value);
           const decoded = decode(bytes);
@@ -102,8 +102,8 @@ for (const [name, arbitrary, encode, decode] of codecs) {
       );
     });
 
-    it('rejects truncated input and throws only CodecError for corrupt input', () => {
-      fc.assert(
+    it('rejects truncated input and throws only CodecError for corrupt input', async () => {
+      await fc.assert(
         fc.property(values, fc.nat(), fc.nat(255), (value, at, byte) => {
           const bytes = write(value);
           const index = at % bytes.length;

@@ -1,6 +1,6 @@
 /** Tests how a node detects that its clock is wrong, and how it reacts. */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   ClockSkewMonitor,
   clockSkewMs,
@@ -19,12 +19,12 @@ describe('ClockSkewMonitor', () => {
     monitor = new ClockSkewMonitor(log);
   });
 
-  it('treats the majority of clocks as correct, however wrong the rest are', () => {
+  it('treats the majority of clocks as correct, however wrong the rest are', async () => {
     const clocks = fc.record({
       right: fc.array(fc.integer({ min: -400, max: 400 }), { minLength: 2, maxLength: 9 }),
       wrong: fc.array(fc.integer({ min: -monthMs, max: monthMs }), { maxLength: 8 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(clocks, ({ right, wrong }) => {
         const all = [...right, ...wrong.slice(0, right.length - 1)];
         for (const [index, own] of all.entries()) {

@@ -1,6 +1,6 @@
 /** Tests the detection of two concurrent processes with the same node ID. */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CloneDetector } from '../../../lib/cluster/membership/clone-detector.ts';
 
 const peer = 'a'.repeat(40);
@@ -45,14 +45,14 @@ describe('CloneDetector', () => {
     }
   });
 
-  it('never reports consecutive processes as clones, however late their replies arrive', () => {
+  it('never reports consecutive processes as clones, however late their replies arrive', async () => {
     const ping = fc.record({
       sentAtMs: fc.nat(1000),
       reachesAfterMs: fc.nat(300),
       receivedAfterMs: fc.nat(300),
     });
     const lifetimes = fc.array(fc.integer({ min: 1, max: 100 }), { minLength: 1, maxLength: 30 });
-    fc.assert(
+    await fc.assert(
       fc.property(lifetimes, fc.array(ping, { maxLength: 200 }), (lengthsMs, pings) => {
         const detector = new CloneDetector();
         const nonceAt = (ms: number): number => {
@@ -76,9 +76,9 @@ describe('CloneDetector', () => {
     );
   });
 
-  it('detects two concurrent processes after any number of restarts', () => {
+  it('detects two concurrent processes after any number of restarts', async () => {
     const restarts = fc.uniqueArray(fc.integer({ min: 10, max: 1000 }), { maxLength: 40 });
-    fc.assert(
+    await fc.assert(
       fc.property(restarts, fc.array(fc.boolean(), { maxLength: 30 }), (nonces, whoAnswers) => {
         const detector = new CloneDetector();
         let ms = 0;

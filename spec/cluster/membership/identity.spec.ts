@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   checkRingSettings,
   decodeIdentity,
@@ -34,8 +34,8 @@ describe('node identity', () => {
     colocatedPrefixes: fc.string({ unit: 'grapheme' }),
   });
 
-  it('round-trips an identity through its encoding', () => {
-    fc.assert(
+  it('round-trips an identity through its encoding', async () => {
+    await fc.assert(
       fc.property(identities, (drawn) => {
         const [nodeId, ringKey] = [Buffer.from(drawn.nodeId), Buffer.from(drawn.ringKey)];
         const identity = { ...drawn, nodeId, ringKey };

@@ -1,7 +1,7 @@
 /** Tests the codecs for introductions, ring offers and join requests, including malformed input. */
 
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
 import {
   IdentityError,
@@ -103,16 +103,16 @@ function expectTruncationRejected(decode: (bytes: Buffer) => unknown, bytes: Buf
 }
 
 describe('introduction encoding', () => {
-  it('round-trips an introduction', () => {
-    fc.assert(
+  it('round-trips an introduction', async () => {
+    await fc.assert(
       fc.property(introductions, (sample) => {
         expect(decodeIntroduction(encodeIntroduction(sample))).to.deep.equal(sample);
       }),
     );
   });
 
-  it('rejects a truncated introduction', () => {
-    const [sample] = fc.sample(introductions, { numRuns: 1, seed: 3 });
+  it('rejects a truncated introduction', async () => {
+    const [sample] = await fc.sample(introductions, { numRuns: 1, seed: 3 });
     if (sample !== undefined)
       expectTruncationRejected(decodeIntroduction, encodeIntroduction(sample));
   });
@@ -134,24 +134,24 @@ describe('introduction encoding', () => {
 });
 
 describe('ring offer encoding', () => {
-  it('round-trips a ring offer', () => {
-    fc.assert(
+  it('round-trips a ring offer', async () => {
+    await fc.assert(
       fc.property(offers, (offer) => {
         expect(decodeRingOffer(encodeRingOffer(offer))).to.deep.equal(offer);
       }),
     );
   });
 
-  it('rejects a truncated ring offer', () => {
-    const [offer] = fc.sample(offers, { numRuns: 1, seed: 5 });
+  it('rejects a truncated ring offer', async () => {
+    const [offer] = await fc.sample(offers, { numRuns: 1, seed: 5 });
     if (offer !== undefined) expectTruncationRejected(decodeRingOffer, encodeRingOffer(offer));
   });
 
-  it('throws only decoding errors when any byte is corrupted', () => {
-    const [offer] = fc.sample(offers, { numRuns: 1, seed: 8 });
+  it('throws only decoding errors when any byte is corrupted', async () => {
+    const [offer] = await fc.sample(offers, { numRuns: 1, seed: 8 });
     if (offer === undefined) throw new Error('no sample');
     const bytes = encodeRingOffer(offer);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(bytes.length - 1), fc.nat(255), (at, byte) => {
         const changed = Buffer.from(bytes);
         changed[at] = byte;
@@ -167,16 +167,16 @@ describe('ring offer encoding', () => {
 });
 
 describe('join request encoding', () => {
-  it('round-trips a join request', () => {
-    fc.assert(
+  it('round-trips a join request', async () => {
+    await fc.assert(
       fc.property(joins, (request) => {
         expect(decodeJoinRequest(encodeJoinRequest(request))).to.deep.equal(request);
       }),
     );
   });
 
-  it('rejects a truncated join request or an unknown format', () => {
-    const [request] = fc.sample(joins, { numRuns: 1, seed: 4 });
+  it('rejects a truncated join request or an unknown format', async () => {
+    const [request] = await fc.sample(joins, { numRuns: 1, seed: 4 });
     if (request === undefined) throw new Error('no sample');
     const bytes = encodeJoinRequest(request);
     expectTruncationRejected(decodeJoinRequest, bytes);

@@ -1,11 +1,11 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { MinRoundTrip } from '../../../lib/cluster/membership/min-round-trip.ts';
 
 describe('MinRoundTrip', () => {
-  it('returns the minimum of the samples within the window', () => {
+  it('returns the minimum of the samples within the window', async () => {
     const trip = fc.record({ passedMs: fc.nat({ max: 30 }), ms: fc.nat({ max: 20 }) });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(trip), (trips) => {
         const shortest = new MinRoundTrip();
         const all: { atMs: number; ms: number }[] = [];

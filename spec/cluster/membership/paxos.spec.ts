@@ -3,7 +3,7 @@
  * messages.
  */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   type Acceptor,
   type Ballot,
@@ -143,9 +143,9 @@ const ballots: fc.Arbitrary<Ballot> = fc.record({
 });
 
 describe('single-decree Paxos', () => {
-  it('chooses at most one value under any interleaving', () => {
+  it('chooses at most one value under any interleaving', async () => {
     let decisions = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 5 }),
         fc.array(events, { minLength: 100, maxLength: 400, size: 'max' }),
@@ -167,8 +167,8 @@ describe('single-decree Paxos', () => {
     expect(decisions).to.be.above(200);
   });
 
-  it('reaches a decision once faults stop, and preserves any value already chosen', () => {
-    fc.assert(
+  it('reaches a decision once faults stop, and preserves any value already chosen', async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 5 }),
         fc.array(events, { maxLength: 150, size: 'max' }),
@@ -197,8 +197,8 @@ describe('single-decree Paxos', () => {
     );
   });
 
-  it('orders ballots totally, with noBallot lowest', () => {
-    fc.assert(
+  it('orders ballots totally, with noBallot lowest', async () => {
+    await fc.assert(
       fc.property(ballots, ballots, (a, b) => {
         const isSame = a.round === b.round && a.node === b.node;
         expect([isHigherBallot(a, b), isHigherBallot(b, a), isSame].filter(Boolean)).to.have.length(

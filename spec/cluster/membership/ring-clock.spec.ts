@@ -1,6 +1,6 @@
 /** Tests that members agree on ring time although their machine clocks differ. */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { RingClock } from '../../../lib/cluster/membership/ring-clock.ts';
 
 const startMs = 1_767_225_600_000;
@@ -99,18 +99,19 @@ describe('RingClock', () => {
     expect(seen(0, 2 * hourMs), 'in a ring of two').to.deep.equal([-7200, 7200]);
   });
 
-  it('stays monotonic and within the reported spread on all members', () => {
+  it('stays monotonic and within the reported spread on all members', async () => {
     const machine = fc.record({
       offsetMs: fc.integer({ min: -400, max: 400 }),
       speed: fc.double({ min: 1 - 1e-4, max: 1 + 1e-4, noNaN: true }),
     });
-    const latenciesMs = fc.infiniteStream(
+    const latenciesMs = fc.iterator(
       fc.oneof(
         { weight: 20, arbitrary: fc.double({ min: 0.05, max: 0.5, noNaN: true }) },
         { weight: 1, arbitrary: fc.double({ min: 1, max: 40, noNaN: true }) },
       ),
+      { minLength: Number.POSITIVE_INFINITY },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(machine, { minLength: 2, maxLength: 5 }),
         latenciesMs,

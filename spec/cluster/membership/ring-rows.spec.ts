@@ -1,6 +1,6 @@
 /** Tests the stored ring membership under crashes and corruption. */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
 import { type Identity, IdentityError } from '../../../lib/cluster/membership/identity.ts';
 import {
@@ -63,16 +63,16 @@ const tables: fc.Arbitrary<RingTable> = fc
   });
 
 describe('ring table encoding', () => {
-  it('round-trips a ring table', () => {
-    fc.assert(
+  it('round-trips a ring table', async () => {
+    await fc.assert(
       fc.property(tables, (table) => {
         expect(decodeRingTable(encodeRingTable(table))).to.deep.equal(table);
       }),
     );
   });
 
-  it('throws only CodecError for corrupt or truncated input', () => {
-    fc.assert(
+  it('throws only CodecError for corrupt or truncated input', async () => {
+    await fc.assert(
       fc.property(tables, fc.nat(), fc.nat(255), fc.boolean(), (table, at, byte, isCut) => {
         const bytes = encodeRingTable(table);
         bytes[at % bytes.length] = byte;

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { IdentityError } from '../../../lib/cluster/membership/identity.ts';
 import { decodeStoredLedger, encodeLedger } from '../../../lib/cluster/regions/region-codec.ts';
 import {
@@ -37,7 +37,7 @@ describe('the region ledger', () => {
     expect(() => decodeStoredLedger(Buffer.of(2))).to.throw(IdentityError, 'has format 2');
   });
 
-  it('merges tables in any order without undoing a removal', () => {
+  it('merges tables in any order without undoing a removal', async () => {
     const tables = fc
       .tuple(...[east, west, north].map((one) => fc.constantFrom([], [one], [asRemoved(one)])))
       .map((entries) => entries.flat());
@@ -48,7 +48,7 @@ describe('the region ledger', () => {
       for (const removed of x.filter(({ isRemoved }) => isRemoved))
         expect(merged).to.deep.include(removed);
     });
-    fc.assert(property);
+    await fc.assert(property);
   });
 
   it('keeps the older of two regions that were admitted under one name or number', () => {

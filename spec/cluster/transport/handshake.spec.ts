@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { createRealSystem } from '../../../lib/base/runtime/system.ts';
 import {
   AcceptorHandshake,
@@ -246,8 +246,8 @@ describe('peer handshake', () => {
     expect(refusal(feed(victim, mirror).step)).to.deep.include({ by: 'us', refusal: 'secret' });
   });
 
-  it('rejects a challenge or response with any single bit flipped', () => {
-    fc.assert(
+  it('rejects a challenge or response with any single bit flipped', async () => {
+    await fc.assert(
       fc.property(
         fc.constantFrom('challenge', 'response'),
         fc.nat(),
@@ -270,8 +270,8 @@ describe('peer handshake', () => {
     );
   });
 
-  it('never throws or authenticates on random input', () => {
-    fc.assert(
+  it('never throws or authenticates on random input', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), fc.boolean(), (bytes, startsWithHello) => {
         const hello = startsWithHello ? [dialler().opening()] : [];
         const { step } = feed(acceptor(), Buffer.concat([...hello, bytes]), 40);

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   FrameReader,
   FrameWriter,
@@ -70,8 +70,8 @@ const splits = fc.array(
 );
 
 describe('peer frames', () => {
-  it('round-trips frames regardless of chunk boundaries', () => {
-    fc.assert(
+  it('round-trips frames regardless of chunk boundaries', async () => {
+    await fc.assert(
       fc.property(fc.array(frames, { maxLength: 3 }), splits, (lists, lengths) => {
         const bytes = Buffer.concat(lists.map(bytesOf));
         const expected = lists.flatMap((list) =>
@@ -149,8 +149,8 @@ describe('peer frames', () => {
     expect(readers).to.have.length(100);
   });
 
-  it('never throws on arbitrary input', () => {
-    fc.assert(
+  it('never throws on arbitrary input', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), splits, (bytes, lengths) => {
         readAll(new FrameReader(1000), split(Buffer.from(bytes), lengths));
       }),

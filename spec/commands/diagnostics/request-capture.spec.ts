@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { RequestCapture } from '../../../lib/commands/diagnostics/request-capture.ts';
 
 const argument = fc.uint8Array({ maxLength: 140 }).map((bytes) => Buffer.from(bytes));
@@ -20,9 +20,9 @@ function texts(args: readonly Buffer[]): readonly string[] {
 }
 
 describe('request capture for SLOWLOG', () => {
-  it('returns the arguments truncated as in Redis, whatever the order in which requests complete', () => {
+  it('returns the arguments truncated as in Redis, whatever the order in which requests complete', async () => {
     const requests = fc.array(fc.tuple(request, fc.nat(400)), { maxLength: 600 });
-    fc.assert(
+    await fc.assert(
       fc.property(requests, (given) => {
         const captures = new RequestCapture();
         const open = given.map(([args, delay], index) => {

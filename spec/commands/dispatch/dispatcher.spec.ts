@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { AssertionFailure } from '../../../lib/base/assert.ts';
 import { RedisError, StoreError } from '../../../lib/base/errors.ts';
 import { Deferred, isPromise } from '../../../lib/base/maybe-promise.ts';
@@ -73,11 +73,11 @@ describe('dispatcher', () => {
     expect(harness.prefetched).to.deep.equal(['a', 'b']);
   });
 
-  it('rejects arbitrary bytes as an unknown command', () => {
+  it('rejects arbitrary bytes as an unknown command', async () => {
     const harness = new FakeNode();
     const session = harness.connect();
     const known = new Set(commandTable.map(({ name }) => name));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 80 }), (name) => {
         fc.pre(!known.has(Buffer.from(name).toString('latin1').toLowerCase()));
         const reply = toPlainReply(harness.start(session, '', Buffer.from(name)) as Reply);

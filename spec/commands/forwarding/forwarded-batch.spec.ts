@@ -4,7 +4,7 @@
  */
 
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { peerErrorTexts } from '../../../lib/base/error-codes.ts';
 import { RedisError } from '../../../lib/base/errors.ts';
 import type { Session } from '../../../lib/commands/session/session.ts';
@@ -271,7 +271,7 @@ describe('receiving a forwarded batch', () => {
   it('never raises an internal error on a corrupt or truncated batch', async () => {
     const body = await sample();
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.nat(body.length - 1),
         fc.integer({ min: 1, max: 255 }),
         fc.boolean(),

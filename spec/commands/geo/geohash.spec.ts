@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   cellAt,
   cellBounds,
@@ -16,8 +16,8 @@ const position = fc.record({
 });
 
 describe('the geohash grid', () => {
-  it('round-trips any position with an error of less than a metre', () => {
-    fc.assert(
+  it('round-trips any position with an error of less than a metre', async () => {
+    await fc.assert(
       fc.property(position, (given) => {
         const found = positionOfScore(scoreOfPosition(given));
         expect(found.longitude).to.be.closeTo(given.longitude, 360 / 2 ** 26);
@@ -26,8 +26,8 @@ describe('the geohash grid', () => {
     );
   });
 
-  it('maps a cell to a score range that contains exactly the positions inside it', () => {
-    fc.assert(
+  it('maps a cell to a score range that contains exactly the positions inside it', async () => {
+    await fc.assert(
       fc.property(position, position, fc.integer({ min: 1, max: 26 }), (centre, other, step) => {
         const cell = cellAt(centre, step);
         const { west, south, east, north } = cellBounds(cell);
@@ -43,14 +43,14 @@ describe('the geohash grid', () => {
     );
   });
 
-  it('finds cells that cover any search shape away from the edge of the map', () => {
+  it('finds cells that cover any search shape away from the edge of the map', async () => {
     const near = fc.record({
       longitude: fc.double({ min: -120, max: 120, noNaN: true }),
       latitude: fc.double({ min: -60, max: 60, noNaN: true }),
     });
     const offset = fc.double({ min: -1, max: 1, noNaN: true });
     const metres = fc.double({ min: 1, max: 2_000_000, noNaN: true });
-    fc.assert(
+    await fc.assert(
       fc.property(
         near,
         metres,

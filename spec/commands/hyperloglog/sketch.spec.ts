@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { HllSketch } from '../../../lib/model/hyperloglog/sketch.ts';
 
 const maxSparseBytes = 3000;
@@ -19,9 +19,9 @@ describe('a HyperLogLog', () => {
     });
   }
 
-  it('has the same registers in sparse and dense encodings, regardless of insertion order', () => {
+  it('has the same registers in sparse and dense encodings, regardless of insertion order', async () => {
     const elements = fc.array(fc.nat(), { maxLength: 300 });
-    fc.assert(
+    await fc.assert(
       fc.property(elements, (added) => {
         const sparse = sketchOf(added);
         const dense = sketchOf([...added, ...added.toReversed()].toSorted(), 18);

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   expiryForms,
   isKeyword,
@@ -17,9 +17,9 @@ const bytes = (text: string): Buffer => Buffer.from(text);
 const nowMs = 1_767_225_600_000;
 
 describe('argument parsing', () => {
-  it('round-trips every signed 64-bit integer', () => {
+  it('round-trips every signed 64-bit integer', async () => {
     const int64 = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n });
-    fc.assert(
+    await fc.assert(
       fc.property(int64, (value) => {
         expect(parseInt64Argument(bytes(String(value)))).to.equal(value);
         expect(BigInt(parseInteger(bytes(String(value))) ?? 'x')).to.equal(value);
@@ -61,8 +61,8 @@ describe('argument parsing', () => {
     expect(() => parseDatabaseIndex(bytes('x'), 16)).to.throw('ERR value is not an integer');
   });
 
-  it('matches keywords case-insensitively, folding only letters', () => {
-    fc.assert(
+  it('matches keywords case-insensitively, folding only letters', async () => {
+    await fc.assert(
       fc.property(fc.stringMatching(/^[a-z-]{1,12}$/), fc.boolean(), (word, upper) => {
         expect(isKeyword(bytes(upper ? word.toUpperCase() : word), word)).to.equal(true);
         expect(isKeyword(bytes(`${word}x`), word)).to.equal(false);

@@ -1,6 +1,6 @@
 /** Tests the static analysis that proves that a script accesses only its declared keys. */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { sha1 } from '../../../lib/redis/lua/sha1.ts';
 import { ScriptAnalyzer } from './script-analyzer.ts';
 
@@ -192,7 +192,7 @@ describe('declared keys of a script', () => {
       expect(analyzer.accepts(`return ARGV${link.repeat(30_000)}`), link).to.equal(true);
   });
 
-  it('accepts no generated script that accesses an undeclared key when it runs', () => {
+  it('accepts no generated script that accesses an undeclared key when it runs', async () => {
     const declared = ['k1', 'k2'];
     const keys = declared.map((key) => Buffer.from(key));
     const argv = ['other', 'FLUSHALL'].map((word) => Buffer.from(word));
@@ -211,7 +211,7 @@ describe('declared keys of a script', () => {
       }
       checkedCalls += calls.length;
     });
-    fc.assert(property, { numRuns: 5000 });
+    await fc.assert(property, { numRuns: 5000 });
     expect(checkedCalls).to.be.above(1000);
   });
 });

@@ -4,7 +4,7 @@
  */
 
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   Deferred,
   isPromise,
@@ -90,7 +90,7 @@ const command = fc.oneof(
 describe('pipelined commands in a ring', () => {
   it('returns the same replies as sequential execution', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(command, { minLength: 2, maxLength: 12 }),
         fc.array(fc.nat(4), { minLength: 1, maxLength: 20 }),
         fc.boolean(),

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { parseXaddId, type StreamIdInputs } from '../../../lib/commands/stream/id-generator.ts';
 import {
   createStreamId,
@@ -20,8 +20,8 @@ const generate = (text: string, inputs: Inputs): string =>
   parseXaddId(Buffer.from(text))({ ...inputs, writers: 6, offset: 0 });
 
 describe('XADD ID generation', () => {
-  it('generates an increasing ID from the current time, or from the last ID if that is ahead', () => {
-    fc.assert(
+  it('generates an increasing ID from the current time, or from the last ID if that is ahead', async () => {
+    await fc.assert(
       fc.property(source, small, (inputs, writer) => {
         const id = generate('*', { ...inputs, writer });
         expect(id > inputs.last).to.equal(true);
@@ -31,8 +31,8 @@ describe('XADD ID generation', () => {
     );
   });
 
-  it('keeps the requested millisecond for ms-*, and yields no valid ID if it precedes the last ID', () => {
-    fc.assert(
+  it('keeps the requested millisecond for ms-*, and yields no valid ID if it precedes the last ID', async () => {
+    await fc.assert(
       fc.property(source, small, small, (inputs, ms, writer) => {
         const id = generate(`${ms}-*`, { ...inputs, writer });
         expect(splitStreamId(id).ms).to.equal(BigInt(ms));
@@ -41,8 +41,8 @@ describe('XADD ID generation', () => {
     );
   });
 
-  it('generates distinct IDs on members that append concurrently after the same entry', () => {
-    fc.assert(
+  it('generates distinct IDs on members that append concurrently after the same entry', async () => {
+    await fc.assert(
       fc.property(source, fc.array(small, { maxLength: 20 }), (inputs, clock) => {
         const generated = [0, 1, 2, 3, 4, 5].flatMap((writer) => {
           let { last } = inputs;

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ConsumerGroup } from '../../../lib/commands/stream/consumer-group.ts';
 import { deliverNewEntries } from '../../../lib/commands/stream/delivery.ts';
 import { maxRangesPerWriter } from '../../../lib/commands/stream/delivery-history.ts';
@@ -52,7 +52,7 @@ function createGroup({ nowMs = 0, mayMissOldWrites = false } = {}) {
 }
 
 describe('delivery to a consumer group', () => {
-  it('delivers each entry once despite any arrival order, duplicates and rolled-back reads', () => {
+  it('delivers each entry once despite any arrival order, duplicates and rolled-back reads', async () => {
     const step = fc.record({
       writer: fc.integer({ min: 1, max: 3 }),
       arrival: fc.nat(),
@@ -83,7 +83,7 @@ describe('delivery to a consumer group', () => {
         expect(group.state.history?.ranges).to.have.length(new Set(writers).size);
       },
     );
-    fc.assert(property, { numRuns: 500 });
+    await fc.assert(property, { numRuns: 500 });
   });
 
   for (const [when, options] of [

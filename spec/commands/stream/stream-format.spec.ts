@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import * as form from '../../../lib/commands/stream/stream-format.ts';
 import { createStreamId } from '../../../lib/commands/stream/stream-id.ts';
 import { root } from '../../support/root.ts';
@@ -25,8 +25,8 @@ const similarName = fc.constantFrom(
 );
 
 describe('stream storage format', () => {
-  it('round-trips metadata, groups, consumers, pending entries and entries', () => {
-    fc.assert(
+  it('round-trips metadata, groups, consumers, pending entries and entries', async () => {
+    await fc.assert(
       fc.property(
         id,
         id,
@@ -61,8 +61,8 @@ describe('stream storage format', () => {
     );
   });
 
-  it('keeps the element ranges of groups and consumers disjoint, even if their names share a prefix', () => {
-    fc.assert(
+  it('keeps the element ranges of groups and consumers disjoint, even if their names share a prefix', async () => {
+    await fc.assert(
       fc.property(
         similarName,
         similarName,

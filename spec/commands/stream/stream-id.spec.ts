@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   createStreamId,
   formatStreamId,
@@ -20,8 +20,8 @@ const numberOf = ({ ms, sequence }: { ms: bigint; sequence: bigint }): bigint =>
   ms * 2n ** 64n + sequence;
 
 describe('stream IDs', () => {
-  it('round-trips an ID through formatting and parsing', () => {
-    fc.assert(
+  it('round-trips an ID through formatting and parsing', async () => {
+    await fc.assert(
       fc.property(parts, ({ ms, sequence }) => {
         const id = createStreamId(ms, sequence);
         expect(splitStreamId(id)).to.deep.equal({ ms, sequence });
@@ -32,8 +32,8 @@ describe('stream IDs', () => {
     );
   });
 
-  it('orders encoded IDs numerically when they are compared as strings', () => {
-    fc.assert(
+  it('orders encoded IDs numerically when they are compared as strings', async () => {
+    await fc.assert(
       fc.property(parts, parts, (a, b) => {
         expect(createStreamId(a.ms, a.sequence) < createStreamId(b.ms, b.sequence)).to.equal(
           numberOf(a) < numberOf(b),
@@ -42,8 +42,8 @@ describe('stream IDs', () => {
     );
   });
 
-  it('computes the next and previous ID, including at the 64-bit boundaries', () => {
-    fc.assert(
+  it('computes the next and previous ID, including at the 64-bit boundaries', async () => {
+    await fc.assert(
       fc.property(parts, (given) => {
         const id = createStreamId(given.ms, given.sequence);
         const next = nextStreamId(id);

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { bitAt, countBits, findBit } from '../../../lib/commands/string/bit-ranges.ts';
 import { viewOfBytes } from '../../../lib/model/strings/segments.ts';
 
@@ -15,8 +15,8 @@ describe('bit ranges', () => {
     fc.tuple(fc.constant(value), fc.nat(value.length * 8 - 1), fc.nat(value.length * 8 - 1)),
   );
 
-  it('reads, counts and finds bits like a reference implementation on a string of digits', () => {
-    fc.assert(
+  it('reads, counts and finds bits like a reference implementation on a string of digits', async () => {
+    await fc.assert(
       fc.property(range, ([value, first, last]) => {
         const text = bitsOf(value);
         const part = text.slice(first, Math.max(first, last + 1));

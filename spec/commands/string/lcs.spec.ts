@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { longestCommonSubsequence } from '../../../lib/commands/string/lcs.ts';
 import { CommandHarness } from '../../support/command-harness.ts';
 
@@ -11,9 +11,9 @@ function lengthOf(a: string, b: string): number {
 }
 
 describe('LCS', () => {
-  it('finds a longest common subsequence and its matching ranges in both strings', () => {
+  it('finds a longest common subsequence and its matching ranges in both strings', async () => {
     const word = fc.string({ unit: fc.constantFrom('a', 'b', 'c'), maxLength: 7 });
-    fc.assert(
+    await fc.assert(
       fc.property(word, word, (a, b) => {
         const { bytes, ranges } = longestCommonSubsequence(Buffer.from(a), Buffer.from(b));
         expect(bytes.length).to.equal(lengthOf(a, b));

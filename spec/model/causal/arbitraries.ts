@@ -1,5 +1,5 @@
 /** fast-check generators for valid dots, version vectors and records. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type Record, type Sibling, siblingKind } from '../../../lib/model/causal/record.ts';
 import {
   compareDots,

@@ -1,6 +1,6 @@
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { createContextCodec } from '../../../lib/model/causal/context.ts';
 import { makeVersionVector } from '../../../lib/model/causal/version-vector.ts';
 import { anyVector } from './arbitraries.ts';
@@ -23,8 +23,8 @@ const vv = makeVersionVector([
 ]);
 
 describe('causal context codec', () => {
-  it('round-trips any version vector', () => {
-    fc.assert(
+  it('round-trips any version vector', async () => {
+    await fc.assert(
       fc.property(anyVector, fc.nat({ max: 15 }), fc.uint8Array(), (seen, db, bytes) => {
         const text = codec.seal(db, Buffer.from(bytes), seen);
         expect(text).to.match(/^[\w-]*$/);

@@ -5,7 +5,7 @@
  * timestamps.
  */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { HybridClock } from '../../../lib/model/causal/hybrid-clock.ts';
 import {
   emptyRecord,
@@ -209,10 +209,10 @@ function encoded(record: Record): Buffer {
 }
 
 describe('record operations over random histories', () => {
-  it('never drops a concurrent write or keeps a superseded one', () => {
+  it('never drops a concurrent write or keeps a superseded one', async () => {
     const instant = fc.nat({ max: 3000 }).map((ms) => 1_800_000_000_000 + ms);
     const step = fc.tuple(fc.nat({ max: 7 }), fc.nat(), fc.nat(), instant);
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.integer({ min: 2, max: 4 }),
         fc.array(step, { minLength: 5, maxLength: 40, size: 'max' }),
@@ -226,7 +226,7 @@ describe('record operations over random histories', () => {
     );
   });
 
-  it('converges for 500 actors on one key in any merge order', () => {
+  it('converges for 500 actors on one key in any merge order', async () => {
     const dotOf = (index: number) => ({ actor: (index * 7919) % 500, timestamp: index + 1 });
     const records = Array.from({ length: 500 }, (_, index) => {
       const dot = dotOf(index);
@@ -236,7 +236,7 @@ describe('record operations over random histories', () => {
       return index % 3 === 0 ? removeSiblings(written, [dotOf((index * 31 + 1) % 500)]) : written;
     });
     const all = encoded(records.reduce(mergeRecords));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.shuffledSubarray(records, { minLength: 500 }), fc.nat(), (order, seed) => {
         const heap = [...order];
         for (let turn = seed; heap.length > 1; turn += 7919) {

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   HybridClock,
   timestampFromMs,
@@ -17,10 +17,10 @@ describe('hybrid logical clock', () => {
     expect(Number.isSafeInteger(timestampFromMs(Date.UTC(2089, 0, 1)))).to.equal(true);
   });
 
-  it('strictly increases despite wall clock jumps and remote timestamps', () => {
+  it('strictly increases despite wall clock jumps and remote timestamps', async () => {
     const offsetMs = fc.integer({ min: -3_600_000, max: 3_600_000 });
     const event = fc.tuple(fc.constantFrom('tick', 'observe', 'lift'), offsetMs, offsetMs);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(event, { maxLength: 60, size: 'max' }), (events) => {
         const clock = new HybridClock(0);
         let last = clock.last;

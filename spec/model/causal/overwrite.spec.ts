@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { maxU48 } from '../../../lib/base/bytes.ts';
 import {
   overwriteTimestamp,
@@ -30,8 +30,8 @@ function overwrite(seen: Record, actor: number, expireAtMs = 0): Record {
 }
 
 describe('overwrite fast path', () => {
-  it('accepts every plain write that supersedes the stored record', () => {
-    fc.assert(
+  it('accepts every plain write that supersedes the stored record', async () => {
+    await fc.assert(
       fc.property(
         smallRecord(),
         fc.nat(4),
@@ -58,11 +58,11 @@ describe('overwrite fast path', () => {
     expect(overwriteTimestamp(encode(overwrite(stored, 1)), encode(stored), 0)).to.equal(0);
   });
 
-  it('accepts randomly mutated input only if it is valid and supersedes the stored record', () => {
+  it('accepts randomly mutated input only if it is valid and supersedes the stored record', async () => {
     let found = 0;
     const change = fc.tuple(fc.nat(), fc.oneof(fc.nat(3), fc.nat(255)));
     const changes = fc.array(change, { maxLength: 2 });
-    fc.assert(
+    await fc.assert(
       fc.property(
         smallRecord(),
         smallRecord(),

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
 import {
   emptyRecord,
@@ -58,8 +58,8 @@ describe('record codec', () => {
     expect(encode(full).toString('hex')).to.equal(plainHex.slice(0, 32) + flagged);
   });
 
-  it('round-trips any record at any offset', () => {
-    fc.assert(
+  it('round-trips any record at any offset', async () => {
+    await fc.assert(
       fc.property(anyRecord, fc.nat({ max: 9 }), fc.nat({ max: 9 }), (record, before, after) => {
         const bytes = encode(record, before, after);
         expect(decodeRecord(bytes, before, bytes.length - after)).to.deep.equal(record);
@@ -68,8 +68,8 @@ describe('record codec', () => {
     );
   });
 
-  it('encodes two records identically if and only if they are equal', () => {
-    fc.assert(
+  it('encodes two records identically if and only if they are equal', async () => {
+    await fc.assert(
       fc.property(smallRecord(), smallRecord(), smallRecord(), (a, b, c) => {
         const [left, right] = [
           mergeRecords(mergeRecords(a, b), c),
@@ -89,9 +89,9 @@ describe('record codec', () => {
     expect(value?.toString()).to.equal('!!');
   });
 
-  it('finds the winning sibling without decoding the record', () => {
+  it('finds the winning sibling without decoding the record', async () => {
     const view = newWinnerView();
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(anyRecord, smallRecord()), fc.nat({ max: 9 }), (record, before) => {
         const bytes = encode(record, before, 3);
         expect(peekWinner(bytes, before, view)).to.equal(view);
@@ -144,8 +144,8 @@ describe('record codec', () => {
     }
   });
 
-  it('rejects any truncated record', () => {
-    fc.assert(
+  it('rejects any truncated record', async () => {
+    await fc.assert(
       fc.property(anyRecord, fc.nat(), (record, cut) => {
         const bytes = encode(record);
         expect(() => decode(bytes.subarray(0, cut % bytes.length))).to.throw(CodecError);
@@ -153,7 +153,7 @@ describe('record codec', () => {
     );
   });
 
-  it('either decodes arbitrary bytes as a canonical record or throws a CodecError', () => {
+  it('either decodes arbitrary bytes as a canonical record or throws a CodecError', async () => {
     const change = fc.tuple(fc.nat(), fc.nat({ max: 255 }));
     const mutated = fc
       .tuple(anyRecord, fc.array(change, { minLength: 1, maxLength: 4 }))
@@ -163,7 +163,7 @@ describe('record codec', () => {
         return bytes;
       });
     const noise = fc.uint8Array({ maxLength: 80 }).map((bytes) => Buffer.from([1, ...bytes]));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(mutated, noise), (bytes) => {
         let record: Record;
         try {
@@ -186,8 +186,8 @@ describe('record codec', () => {
     expect(() => decode(Buffer.from(long, 'hex'))).to.throw(CodecError, 'truncated');
   });
 
-  it('derives the causal state from the version vector and sibling dots, ignoring values', () => {
-    fc.assert(
+  it('derives the causal state from the version vector and sibling dots, ignoring values', async () => {
+    await fc.assert(
       fc.property(smallRecord(), smallRecord(), (a, b) => {
         const same = mergeRecords(a, b) === a && mergeRecords(b, a) === b;
         expect(encodeCausalState(a).equals(encodeCausalState(b))).to.equal(same);

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   emptyRecord,
   findRecordViolation,
@@ -35,9 +35,9 @@ function dotState({ vv, siblings }: Record, dot: { actor: number; timestamp: num
 describe('record', () => {
   for (const variants of [1, 3]) {
     const kind = variants === 1 ? 'records' : 'records with different values for the same dot';
-    it(`merges ${kind} commutatively, associatively and idempotently`, () => {
+    it(`merges ${kind} commutatively, associatively and idempotently`, async () => {
       const any = smallRecord(variants);
-      fc.assert(
+      await fc.assert(
         fc.property(any, any, any, (a, b, c) => {
           expect(mergeRecords(a, b)).to.deep.equal(mergeRecords(b, a));
           expect(mergeRecords(a, mergeRecords(b, c))).to.deep.equal(
@@ -50,8 +50,8 @@ describe('record', () => {
     });
   }
 
-  it('merges each dot to the later of its two states (unseen, live, superseded)', () => {
-    fc.assert(
+  it('merges each dot to the later of its two states (unseen, live, superseded)', async () => {
+    await fc.assert(
       fc.property(record, record, (a, b) => {
         const merged = mergeRecords(a, b);
         for (let actor = 0; actor < 4; actor += 1) {
@@ -64,8 +64,8 @@ describe('record', () => {
     );
   });
 
-  it('returns the first record itself when a merge adds nothing', () => {
-    fc.assert(
+  it('returns the first record itself when a merge adds nothing', async () => {
+    await fc.assert(
       fc.property(record, record, (a, b) => {
         const merged = mergeRecords(a, b);
         expect(mergeRecords(merged, b)).to.equal(merged);
@@ -75,8 +75,8 @@ describe('record', () => {
     );
   });
 
-  it('preserves the record invariant across puts and removes', () => {
-    fc.assert(
+  it('preserves the record invariant across puts and removes', async () => {
+    await fc.assert(
       fc.property(record, smallVector, fresh, (start, context, sibling) => {
         expect(findRecordViolation(putSibling(start, context, sibling))).to.equal(undefined);
         expect(findRecordViolation(putCoveringAll(start, sibling))).to.equal(undefined);
@@ -85,8 +85,8 @@ describe('record', () => {
     );
   });
 
-  it('drops siblings covered by the context of a put and keeps concurrent ones', () => {
-    fc.assert(
+  it('drops siblings covered by the context of a put and keeps concurrent ones', async () => {
+    await fc.assert(
       fc.property(record, smallVector, fresh, (start, context, sibling) => {
         const after = putSibling(start, context, sibling);
         const rest = start.siblings.filter(({ dot }) => !coversDot(context, dot));
@@ -96,8 +96,8 @@ describe('record', () => {
     );
   });
 
-  it('treats putCoveringAll as a put with the current version vector as context', () => {
-    fc.assert(
+  it('treats putCoveringAll as a put with the current version vector as context', async () => {
+    await fc.assert(
       fc.property(record, fresh, (start, sibling) => {
         expect(putCoveringAll(start, sibling)).to.deep.equal(putSibling(start, start.vv, sibling));
         expect(putCoveringAll(start, sibling)).to.deep.equal(
@@ -107,8 +107,8 @@ describe('record', () => {
     );
   });
 
-  it('removes exactly the siblings that a delete covers and does not resurrect them on merge', () => {
-    fc.assert(
+  it('removes exactly the siblings that a delete covers and does not resurrect them on merge', async () => {
+    await fc.assert(
       fc.property(record, smallVector, (start, context) => {
         const after = removeSiblings(start, context);
         const rest = start.siblings.filter(({ dot }) => !coversDot(context, dot));
@@ -177,8 +177,8 @@ describe('record', () => {
     for (const [broken, text] of violations) expect(findRecordViolation(broken)).to.contain(text);
   });
 
-  it('merges to the same siblings after pruning entries that are superseded on both sides', () => {
-    fc.assert(
+  it('merges to the same siblings after pruning entries that are superseded on both sides', async () => {
+    await fc.assert(
       fc.property(record, record, (a, b) => {
         const prunable = commonDots(prunableDots(a), prunableDots(b));
         const afterPruning = pruneDots(mergeRecords(a, b), prunable);

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { timestampFromMs } from '../../../lib/model/causal/hybrid-clock.ts';
 import {
   compareVersions,
@@ -25,8 +25,8 @@ function history(vv: VersionVector): Set<string> {
 const isSubset = (a: Set<string>, b: Set<string>) => [...a].every((dot) => b.has(dot));
 
 describe('version vector', () => {
-  it('joins two vectors into the union of their histories', () => {
-    fc.assert(
+  it('joins two vectors into the union of their histories', async () => {
+    await fc.assert(
       fc.property(smallVector, smallVector, (a, b) => {
         const union = new Set([...history(a), ...history(b)]);
         expect(history(joinVectors(a, b))).to.deep.equal(union);
@@ -34,8 +34,8 @@ describe('version vector', () => {
     );
   });
 
-  it('joins commutatively, associatively and idempotently', () => {
-    fc.assert(
+  it('joins commutatively, associatively and idempotently', async () => {
+    await fc.assert(
       fc.property(anyVector, anyVector, anyVector, (a, b, c) => {
         expect(joinVectors(a, b)).to.deep.equal(joinVectors(b, a));
         expect(joinVectors(a, joinVectors(b, c))).to.deep.equal(joinVectors(joinVectors(a, b), c));
@@ -44,8 +44,8 @@ describe('version vector', () => {
     );
   });
 
-  it('returns the dominating vector from a join without allocating', () => {
-    fc.assert(
+  it('returns the dominating vector from a join without allocating', async () => {
+    await fc.assert(
       fc.property(smallVector, smallVector, (a, b) => {
         const both = joinVectors(a, b);
         expect(joinVectors(both, a)).to.equal(both);
@@ -54,8 +54,8 @@ describe('version vector', () => {
     );
   });
 
-  it('orders vectors by inclusion of their causal histories', () => {
-    fc.assert(
+  it('orders vectors by inclusion of their causal histories', async () => {
+    await fc.assert(
       fc.property(smallVector, smallVector, (a, b) => {
         const [inB, inA] = [isSubset(history(a), history(b)), isSubset(history(b), history(a))];
         const expected = inB ? (inA ? 'equal' : 'before') : inA ? 'after' : 'concurrent';
@@ -64,9 +64,9 @@ describe('version vector', () => {
     );
   });
 
-  it('covers exactly the dots of its history', () => {
+  it('covers exactly the dots of its history', async () => {
     const dot = fc.record({ actor: fc.nat({ max: 4 }), timestamp: fc.integer({ min: 1, max: 6 }) });
-    fc.assert(
+    await fc.assert(
       fc.property(smallVector, dot, (vv, { actor, timestamp }) => {
         expect(coversDot(vv, { actor, timestamp })).to.equal(
           history(vv).has(`${actor}/${timestamp}`),
@@ -75,8 +75,8 @@ describe('version vector', () => {
     );
   });
 
-  it('builds the same sorted vector from dots in any order', () => {
-    fc.assert(
+  it('builds the same sorted vector from dots in any order', async () => {
+    await fc.assert(
       fc.property(fc.array(anyDot, { maxLength: 10 }), fc.nat(), (dots, at) => {
         const vv = makeVersionVector(dots);
         const rotated = [...dots.slice(at % 11), ...dots.slice(0, at % 11)].reverse();

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   emptyRecord,
   type Record,
@@ -60,8 +60,8 @@ describe('sibling visibility', () => {
     expect(isExpired(nowMs, nowMs)).to.equal(true);
   });
 
-  it('lists live siblings newest first, starting with the winner if it is live', () => {
-    fc.assert(
+  it('lists live siblings newest first, starting with the winner if it is live', async () => {
+    await fc.assert(
       fc.property(anyRecord, (record) => {
         const live = liveSiblings(record, nowMs);
         const best = winningSibling(record.siblings);

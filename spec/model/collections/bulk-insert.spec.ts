@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { BulkInsert } from '../../../lib/model/collections/bulk-insert.ts';
 import { Elements } from '../../../lib/model/collections/elements.ts';
 import { defaultPageLimits } from '../../../lib/model/collections/paged-store.ts';
@@ -43,10 +43,10 @@ describe('BulkInsert', () => {
     byValue: [...(paged?.byValue.range() ?? [])],
   });
 
-  it('has the same result as single inserts, and detects duplicates', () => {
+  it('has the same result as single inserts, and detects duplicates', async () => {
     const name = fc.nat(150).map((number) => `name\xff${number}`);
     const value = fc.constantFrom('', '-', 'a', 'b', 'long prefix 1', 'long prefix 2');
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.tuple(name, value), { maxLength: 80, size: 'max' }),
         fc.constantFrom('hash' as const, 'name' as const),

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { notLoaded } from '../../../lib/base/errors.ts';
 import { Elements, unorderedLayout } from '../../../lib/model/collections/elements.ts';
 import {
@@ -171,8 +171,8 @@ describe('collection elements', () => {
     expect([start, `${start}2`].map(ranksOf)).to.deep.equal([[1], [2]]);
   });
 
-  it('restore the iteration order of a small collection when removals are undone', () => {
-    fc.assert(
+  it('restore the iteration order of a small collection when removals are undone', async () => {
+    await fc.assert(
       fc.property(fc.uniqueArray(fc.nat(49)), (indexes) => {
         const elements = new Elements();
         for (let at = 0; at < 50; at += 1) elements.set(`${at * 7}`, `${at}`);
@@ -185,9 +185,9 @@ describe('collection elements', () => {
     );
   });
 
-  it('scan each lasting element exactly once, even if they move to pages meanwhile', () => {
+  it('scan each lasting element exactly once, even if they move to pages meanwhile', async () => {
     const sizes = fc.integer({ min: 1, max: 700 });
-    fc.assert(
+    await fc.assert(
       fc.property(sizes, sizes, (size, count) => {
         const elements = new Elements(unorderedLayout, 7);
         for (let n = 0; n < size; n += 1) elements.set(`stays ${n}`, '');

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   assignListPositions,
   positionAfter,
@@ -52,9 +52,9 @@ describe('list positions', () => {
     expect([...new Set(all)].sort()).to.deep.equal(all);
   });
 
-  it('sorts positions in list order for any insertion points and clock readings', () => {
+  it('sorts positions in list order for any insertion points and clock readings', async () => {
     const step = fc.record({ place, atMs: fc.integer({ min: 0, max: 4_000_000_000_000 }), mark });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {
         let list: string[] = [];
         for (const { place: where, atMs, mark: unique } of steps) {
@@ -65,8 +65,8 @@ describe('list positions', () => {
     );
   });
 
-  it('allows inserts between items that different nodes inserted at the same point', () => {
-    fc.assert(
+  it('allows inserts between items that different nodes inserted at the same point', async () => {
+    await fc.assert(
       fc.property(fc.uniqueArray(mark, { minLength: 3, maxLength: 20 }), (marks) => {
         const left = positionAfter(undefined, nowMs, 0);
         const right = positionAfter(left, nowMs, 0);

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { noop } from '../../../lib/base/maybe-promise.ts';
 import { Elements } from '../../../lib/model/collections/elements.ts';
 import { NameSelection } from '../../../lib/model/collections/selection.ts';
@@ -13,8 +13,8 @@ const elements = new Elements();
 const anyNames = fc.shuffledSubarray(['a', 'b', 'c', 'x'.repeat(20_000), 'y'.repeat(20_000)]);
 
 describe('a selection by name', () => {
-  it('differs from another by the names that only one includes, up to a limit', () => {
-    fc.assert(
+  it('differs from another by the names that only one includes, up to a limit', async () => {
+    await fc.assert(
       fc.property(anyNames, anyNames, fc.nat(5), (a, b, limit) => {
         const expected = [...a, ...b].filter((name) => a.includes(name) !== b.includes(name));
         const found = select(a).differences(select(b), elements, limit);

@@ -1,12 +1,12 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { decodeScore, encodeScore } from '../../../lib/model/collections/scores.ts';
 
 const score = fc.double({ noNaN: true });
 
 describe('sorted set score encoding', () => {
-  it('sorts encoded scores in numeric order', () => {
-    fc.assert(
+  it('sorts encoded scores in numeric order', async () => {
+    await fc.assert(
       fc.property(score, score, (a, b) => {
         expect(encodeScore(a) < encodeScore(b)).to.equal(a < b);
         expect(encodeScore(a) === encodeScore(b)).to.equal(a === b);
@@ -14,8 +14,8 @@ describe('sorted set score encoding', () => {
     );
   });
 
-  it('round-trips scores and normalizes -0 to 0', () => {
-    fc.assert(
+  it('round-trips scores and normalizes -0 to 0', async () => {
+    await fc.assert(
       fc.property(score, (value) => {
         expect(Object.is(decodeScore(encodeScore(value)), value + 0)).to.equal(true);
       }),

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { fromMapKey } from '../../../lib/base/bytes.ts';
 import { encodeScore } from '../../../lib/model/collections/scores.ts';
 import {
@@ -14,9 +14,9 @@ import { int64Max, int64Min } from '../../../lib/model/strings/integers.ts';
 const { integer, float, score } = counterType;
 
 describe('counter amounts', () => {
-  it('reproduce any 64-bit integer from its difference to another', () => {
+  it('reproduce any 64-bit integer from its difference to another', async () => {
     const int64 = fc.bigInt(int64Min, int64Max).map((value) => Buffer.from(`${value}`));
-    fc.assert(
+    await fc.assert(
       fc.property(int64, int64, (from, to) => {
         const sum = addAmounts(
           integer,

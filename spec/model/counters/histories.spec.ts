@@ -1,7 +1,7 @@
 /** Checks counters against the causal history of random schedules. Each write has its own bit. */
 
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { fromMapKey, mapKey } from '../../../lib/base/bytes.ts';
 import {
   asFolded,
@@ -176,7 +176,7 @@ function receive(to: Replica, from: Replica = to): void {
 describe('counter histories', () => {
   const { HISTORIES: runs = '500' } = process.env;
   for (const [name, type] of Object.entries(counterType)) {
-    it(`count each ${name} increment once, unless a reset has seen it`, () => {
+    it(`count each ${name} increment once, unless a reset has seen it`, async () => {
       let folds = 0;
       const property = fc.property(steps, (schedule) => {
         const history = new History(type);
@@ -191,7 +191,7 @@ describe('counter histories', () => {
         history.replicas.forEach(check);
         folds += history.folds;
       });
-      fc.assert(property, { numRuns: Number(runs) });
+      await fc.assert(property, { numRuns: Number(runs) });
       expect(folds).to.be.above(50);
     });
   }

@@ -1,5 +1,5 @@
 /** fast-check generators for small ring configurations. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { MemberCandidate } from '../../../lib/model/ring/claim.ts';
 
 /** Returns a 40-digit hex node ID whose sort order is unrelated to `index`. */

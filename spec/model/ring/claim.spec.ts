@@ -1,6 +1,6 @@
 /** Checks that the initial layout is valid, balanced, spread over zones and deterministic. */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
 import { encodeLayout, findLayoutProblem } from '../../../lib/model/ring/layout.ts';
 import { countPartitions } from '../../../lib/model/ring/preference-list.ts';
@@ -19,8 +19,8 @@ const weights = fc.integer({ min: 1, max: 10 });
 const runs = { numRuns: 1000 };
 
 describe('initial layout', () => {
-  it('gives each partition N distinct owners, or all members if there are fewer than N', () => {
-    fc.assert(
+  it('gives each partition N distinct owners, or all members if there are fewer than N', async () => {
+    await fc.assert(
       fc.property(anyRingConfig(weights), ({ candidates, partitions, n }) => {
         const layout = createInitialLayout(candidates, partitions, n);
         expect(findLayoutProblem(layout)).to.equal(undefined);
@@ -36,13 +36,13 @@ describe('initial layout', () => {
     );
   });
 
-  it('computes the same layout for any order of candidates', () => {
+  it('computes the same layout for any order of candidates', async () => {
     const shuffled = anyRingConfig(weights).chain((drawn) =>
       fc
         .shuffledSubarray([...drawn.candidates], { minLength: drawn.candidates.length })
         .map((candidates) => ({ ...drawn, again: candidates })),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(shuffled, ({ candidates, again, partitions, n }) => {
         const [one, other] = [candidates, again].map((each) =>
           encodeLayout(createInitialLayout(each, partitions, n)).toString('hex'),
@@ -52,8 +52,8 @@ describe('initial layout', () => {
     );
   });
 
-  it('minimizes the number of replicas of a partition in any one zone', () => {
-    fc.assert(
+  it('minimizes the number of replicas of a partition in any one zone', async () => {
+    await fc.assert(
       fc.property(anyRingConfig(weights), ({ candidates, partitions, n }) => {
         expectSpreadOverZones(createInitialLayout(candidates, partitions, n));
       }),
@@ -61,8 +61,8 @@ describe('initial layout', () => {
     );
   });
 
-  it('assigns partitions by weight, within one, where the zone limit allows', () => {
-    fc.assert(
+  it('assigns partitions by weight, within one, where the zone limit allows', async () => {
+    await fc.assert(
       fc.property(anyRingConfig(weights), ({ candidates, partitions, n }) => {
         expectBalancedLoad(createInitialLayout(candidates, partitions, n));
       }),
@@ -70,8 +70,8 @@ describe('initial layout', () => {
     );
   });
 
-  it('spreads preferred coordinators evenly over equal-weight members regardless of zones', () => {
-    fc.assert(
+  it('spreads preferred coordinators evenly over equal-weight members regardless of zones', async () => {
+    await fc.assert(
       fc.property(anyRingConfig(fc.constant(3)), ({ candidates, partitions, n }) => {
         const { first } = countPartitions(createInitialLayout(candidates, partitions, n));
         expect(spreadOf(first)).to.be.at.most(1);
@@ -80,11 +80,11 @@ describe('initial layout', () => {
     );
   });
 
-  it('assigns preferred coordinators by weight, within one, when no placement limit applies', () => {
+  it('assigns preferred coordinators by weight, within one, when no placement limit applies', async () => {
     const free = anyRingConfig(weights).filter(({ candidates, n }) =>
       hasUncappedShares(candidates, n),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(free, ({ candidates: drawn, partitions, n }) => {
         const candidates = drawn.map((candidate) => ({ ...candidate, zone: '' }));
         expectCoordinatorsByWeight(createInitialLayout(candidates, partitions, n));

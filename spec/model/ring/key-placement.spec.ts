@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { findPatternProblem, KeyPlacement } from '../../../lib/model/ring/key-placement.ts';
 import { slotOf } from '../../../lib/model/ring/slots.ts';
 import { Config } from '../../../lib/server/config/config.ts';
@@ -40,10 +40,10 @@ describe('key placement', () => {
     expect(slotIn(new KeyPlacement('a: a:*:'), 'a:b:c')).to.equal(clusterSlot('a:'));
   });
 
-  it('agrees with a regular expression for any valid pattern', () => {
+  it('agrees with a regular expression for any valid pattern', async () => {
     const textOf = (letters: string) =>
       fc.string({ unit: fc.constantFrom(...letters), minLength: 1, maxLength: 8 });
-    fc.assert(
+    await fc.assert(
       fc.property(textOf('aab:é**{}'), fc.array(textOf('aab:é')), (pattern, keys) => {
         fc.pre(findPatternProblem([pattern]) === undefined);
         const source = pattern.replace(/\*+/g, '.*?').replace('{', '(').replace('}', ')');

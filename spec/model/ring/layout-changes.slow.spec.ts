@@ -3,7 +3,7 @@
  * possible.
  */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { createInitialLayout, type MemberCandidate } from '../../../lib/model/ring/claim.ts';
 import { encodeLayout, findLayoutProblem, type Layout } from '../../../lib/model/ring/layout.ts';
 import {
@@ -157,8 +157,8 @@ describe('layout changes', () => {
     ['small', small, 1000],
     ['large', large, 40],
   ] as const) {
-    it(`keeps ${name} rings valid, balanced and spread over zones after any changes`, () => {
-      fc.assert(
+    it(`keeps ${name} rings valid, balanced and spread over zones after any changes`, async () => {
+      await fc.assert(
         fc.property(histories(shape), (history) => {
           for (const { previous, next } of stagesOf(history)) {
             expectValid(next);
@@ -171,8 +171,8 @@ describe('layout changes', () => {
     });
   }
 
-  it('updates the member list and permanently records removed and replaced nodes', () => {
-    fc.assert(
+  it('updates the member list and permanently records removed and replaced nodes', async () => {
+    await fc.assert(
       fc.property(histories(small), (history) => {
         const removed = new Set<string>();
         for (const { changes, next } of stagesOf(history)) {
@@ -193,8 +193,8 @@ describe('layout changes', () => {
     );
   });
 
-  it('computes the same layout from the same changes', () => {
-    fc.assert(
+  it('computes the same layout from the same changes', async () => {
+    await fc.assert(
       fc.property(histories(small), (history) => {
         const encoded = (): readonly string[] =>
           stagesOf(history).map(({ next }) => encodeLayout(next).toString('hex'));
@@ -203,8 +203,8 @@ describe('layout changes', () => {
     );
   });
 
-  it('moves the minimum number of partitions for the target loads', () => {
-    fc.assert(
+  it('moves the minimum number of partitions for the target loads', async () => {
+    await fc.assert(
       fc.property(histories(small), (history) => {
         for (const { previous, next } of stagesOf(history)) {
           const { moves, lowerBound } = planTransfers(previous, next);
@@ -216,8 +216,8 @@ describe('layout changes', () => {
     );
   });
 
-  it('moves partitions only to the joining node when all members are identical', () => {
-    fc.assert(
+  it('moves partitions only to the joining node when all members are identical', async () => {
+    await fc.assert(
       fc.property(histories({ ...small, zones: 1, weight: 1 }), ({ batches, ...history }) => {
         const joins = batches.flat().map((step): readonly Step[] => [{ ...step, kind: 'join' }]);
         for (const { previous, next } of stagesOf({ ...history, batches: joins })) {
@@ -228,9 +228,9 @@ describe('layout changes', () => {
     );
   });
 
-  it('reports a lower bound on moves that matches a brute-force search', () => {
+  it('reports a lower bound on moves that matches a brute-force search', async () => {
     const tiny: Shape = { members: 4, zones: 3, weight: 3, partitions: [1, 2, 4] };
-    fc.assert(
+    await fc.assert(
       fc.property(histories(tiny), (history) => {
         for (const { previous, next } of stagesOf({ ...history, n: Math.min(history.n, 3) })) {
           if (next.members.length > 5) continue;
@@ -241,8 +241,8 @@ describe('layout changes', () => {
     );
   });
 
-  it('spreads preferred coordinators evenly over equal-weight members as far as ownership allows', () => {
-    fc.assert(
+  it('spreads preferred coordinators evenly over equal-weight members as far as ownership allows', async () => {
+    await fc.assert(
       fc.property(histories({ ...small, weight: 1 }), (history) => {
         for (const { next } of stagesOf(history)) expectCoordinatorsBalanced(next);
       }),
@@ -250,8 +250,8 @@ describe('layout changes', () => {
     );
   });
 
-  it('assigns preferred coordinators by weight, within one, when no placement limit applies', () => {
-    fc.assert(
+  it('assigns preferred coordinators by weight, within one, when no placement limit applies', async () => {
+    await fc.assert(
       fc.property(histories({ ...small, zones: 1 }), (history) => {
         for (const { next } of stagesOf(history)) {
           const members = next.weights.map((weight) => ({ weight }));
@@ -327,8 +327,8 @@ describe('layout changes', () => {
     }
   });
 
-  it('balances three zones with nodes of weights 1 and 2, in any join order', () => {
-    fc.assert(
+  it('balances three zones with nodes of weights 1 and 2, in any join order', async () => {
+    await fc.assert(
       fc.property(fc.shuffledSubarray([...sixNodesInThreeZones], { minLength: 6 }), (joining) => {
         const [firstMember, ...others] = joining;
         let layout = createInitialLayout(firstMember === undefined ? [] : [firstMember], 256, 3);

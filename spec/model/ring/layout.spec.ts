@@ -1,7 +1,7 @@
 /** Tests encoding, validation and fingerprinting of ring layouts. */
 import { createHash } from 'node:crypto';
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
 import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
 import {
@@ -25,8 +25,8 @@ const layouts = fc
   }));
 
 describe('ring layout', () => {
-  it('round-trips any layout through the codec', () => {
-    fc.assert(
+  it('round-trips any layout through the codec', async () => {
+    await fc.assert(
       fc.property(layouts, (layout) => {
         expect(decodeLayout(encodeLayout(layout))).to.deep.equal(layout);
       }),
@@ -45,11 +45,11 @@ describe('ring layout', () => {
     );
   });
 
-  it('either decodes a valid layout or throws a CodecError when any byte is changed', () => {
+  it('either decodes a valid layout or throws a CodecError when any byte is changed', async () => {
     const valid = createInitialLayout(identicalCandidates(4), 8, 3);
     const zones = ['rack', '\u00e4', '', 'rack'];
     const bytes = encodeLayout({ ...valid, zones, removed: [memberId(9)] });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(bytes.length - 1), fc.nat(255), (at, byte) => {
         const changed = Buffer.from(bytes);
         changed[at] = byte;

@@ -1,6 +1,6 @@
 /** Tests the order of owners and fallbacks, both in a stable ring and during a layout change. */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
 import type { Layout } from '../../../lib/model/ring/layout.ts';
 import { type MembershipChange, nextLayout } from '../../../lib/model/ring/layout-changes.ts';
@@ -31,8 +31,8 @@ function joinChange(index: number): MembershipChange {
 }
 
 describe('preference lists', () => {
-  it('lists each member once, with the owners in layout order before the fallbacks', () => {
-    fc.assert(
+  it('lists each member once, with the owners in layout order before the fallbacks', async () => {
+    await fc.assert(
       fc.property(anyRingConfig(fc.constant(1)), ({ candidates, partitions, n }) => {
         const layout = createInitialLayout(candidates, partitions, n);
         const lists = new PreferenceLists(stableLayouts(layout), numberOf);
@@ -48,13 +48,13 @@ describe('preference lists', () => {
     );
   });
 
-  it('includes the owners of both layouts during a change and excludes them from the fallbacks', () => {
+  it('includes the owners of both layouts during a change and excludes them from the fallbacks', async () => {
     const anyChange = fc.constantFrom<readonly MembershipChange[]>(
       [joinChange(50)],
       [joinChange(50), joinChange(51)],
       [{ kind: 'weight', id: memberId(0), weight: 3 }],
     );
-    fc.assert(
+    await fc.assert(
       fc.property(
         anyRingConfig(fc.constant(1)),
         anyChange,

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
 import {
   createSlotMap,
@@ -65,8 +65,8 @@ function rowOf({ layout }: Scenario, partition: number): string[] {
 }
 
 describe('slot map', () => {
-  it('covers every slot once, in order, and merges adjacent ranges with the same owners', () => {
-    fc.assert(
+  it('covers every slot once, in order, and merges adjacent ranges with the same owners', async () => {
+    await fc.assert(
       fc.property(scenario, ({ map }) => {
         let next = 0;
         let before = '';
@@ -81,8 +81,8 @@ describe('slot map', () => {
     );
   });
 
-  it('lists owners in preference order, with members that are down last', () => {
-    fc.assert(
+  it('lists owners in preference order, with members that are down last', async () => {
+    await fc.assert(
       fc.property(scenario, (given) => {
         const { layout, map } = given;
         for (let partition = 0; partition < layout.partitions; partition += 1) {
@@ -101,8 +101,8 @@ describe('slot map', () => {
     );
   });
 
-  it('gives each slot one master, which is down only if all its owners are down', () => {
-    fc.assert(
+  it('gives each slot one master, which is down only if all its owners are down', async () => {
+    await fc.assert(
       fc.property(scenario, ({ map }) => {
         const ranges = rangesByMaster(map);
         const all = ranges.flat().sort((a, b) => a.start - b.start);
@@ -121,8 +121,8 @@ describe('slot map', () => {
     );
   });
 
-  it('produces the same map on every node except for the self index', () => {
-    fc.assert(
+  it('produces the same map on every node except for the self index', async () => {
+    await fc.assert(
       fc.property(scenario, ({ layout, members, map }) => {
         for (const { id } of members) {
           const theirs = createSlotMap(layout, [...members].reverse(), id);
@@ -133,8 +133,8 @@ describe('slot map', () => {
     );
   });
 
-  it('makes exactly one node the master of each slot, never a joining node', () => {
-    fc.assert(
+  it('makes exactly one node the master of each slot, never a joining node', async () => {
+    await fc.assert(
       fc.property(scenario, ({ layout, members }) => {
         const owned = new Uint8Array(slotCount);
         for (const { id, state } of members) {
@@ -156,8 +156,8 @@ describe('slot set', () => {
     .tuple(fc.nat({ max: slotCount - 1 }), fc.nat({ max: 400 }))
     .map(([start, more]): SlotRange => ({ start, end: Math.min(start + more, slotCount - 1) }));
 
-  it('contains exactly the slots of its ranges and iterates over them in order', () => {
-    fc.assert(
+  it('contains exactly the slots of its ranges and iterates over them in order', async () => {
+    await fc.assert(
       fc.property(fc.array(range, { maxLength: 8 }), (ranges) => {
         const set = SlotSet.of(ranges);
         const expected = Array.from({ length: slotCount }, (_, slot) => slot).filter((slot) =>

@@ -1,17 +1,17 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { int64Max, int64Min, parseInt64 } from '../../../lib/model/strings/integers.ts';
 
 const parse = (text: string) => parseInt64(Buffer.from(text, 'latin1'));
 
 describe('64-bit integer parsing', () => {
-  it('parses any canonical signed 64-bit integer', () => {
+  it('parses any canonical signed 64-bit integer', async () => {
     const any = fc.oneof(
       fc.bigInt({ min: int64Min, max: int64Max }),
       fc.maxSafeInteger().map(BigInt),
       fc.constantFrom(int64Min, int64Max, 0n, -1n, 10n ** 15n, -(10n ** 15n), 10n ** 18n),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(any, (value) => {
         expect(parse(value.toString())).to.equal(value);
       }),
@@ -29,9 +29,9 @@ describe('64-bit integer parsing', () => {
     for (const text of refused) expect(parse(text), JSON.stringify(text)).to.equal(undefined);
   });
 
-  it('accepts an integer only if formatting it reproduces the input', () => {
+  it('accepts an integer only if formatting it reproduces the input', async () => {
     const text = fc.string({ unit: fc.constantFrom(...'-+0123456789 .'), maxLength: 22 });
-    fc.assert(
+    await fc.assert(
       fc.property(text, (digits) => {
         const whole = /^-?\d+$/.test(digits) ? BigInt(digits) : undefined;
         const fits = whole !== undefined && whole >= int64Min && whole <= int64Max;

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   addLongDoubles,
   formatLongDouble,
@@ -83,18 +83,18 @@ describe('long double', () => {
     }
   });
 
-  it('adds integers below 2^64 exactly', () => {
+  it('adds integers below 2^64 exactly', async () => {
     const half = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n });
-    fc.assert(
+    await fc.assert(
       fc.property(half, half, (a, b) => {
         expect(add(a.toString(), b.toString())).to.equal((a + b).toString());
       }),
     );
   });
 
-  it('adds and prints binary fractions exactly', () => {
+  it('adds and prints binary fractions exactly', async () => {
     const sixteenths = fc.integer({ min: -(2 ** 31), max: 2 ** 31 - 1 });
-    fc.assert(
+    await fc.assert(
       fc.property(sixteenths, sixteenths, (a, b) => {
         expect(add(String(a / 16), String(b / 16))).to.equal(String((a + b) / 16));
       }),

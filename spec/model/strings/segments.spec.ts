@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { noop } from '../../../lib/base/maybe-promise.ts';
 import { Elements } from '../../../lib/model/collections/elements.ts';
 import {
@@ -32,9 +32,9 @@ function textOf(store: Store): string | undefined {
 }
 
 describe('a string in segments', () => {
-  it('reads like a buffer to which the same writes were applied', () => {
+  it('reads like a buffer to which the same writes were applied', async () => {
     const writes = fc.array(fc.tuple(fc.nat(60), fc.uint8Array({ minLength: 1, maxLength: 20 })));
-    fc.assert(
+    await fc.assert(
       fc.property(writes, fc.nat(4), fc.nat(80), fc.nat(80), (all, log2, from, count) => {
         const store = new Store();
         const segments = create(store, 1, log2);

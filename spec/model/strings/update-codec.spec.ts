@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
 import type { Update } from '../../../lib/model/strings/update.ts';
 import { decodeUpdate, updateBytes, writeUpdate } from '../../../lib/model/strings/update-codec.ts';
@@ -79,8 +79,8 @@ describe('update codec', () => {
     }
   });
 
-  it('round-trips any update at any offset', () => {
-    fc.assert(
+  it('round-trips any update at any offset', async () => {
+    await fc.assert(
       fc.property(anyUpdate, fc.nat({ max: 9 }), fc.nat({ max: 9 }), (update, before, after) => {
         const found = encode(update, before, after);
         expect(decodeUpdate(found, before, found.length - after)).to.deep.equal(update);
@@ -121,7 +121,7 @@ describe('update codec', () => {
     }
   });
 
-  it('either decodes arbitrary bytes as a canonical update or throws a CodecError', () => {
+  it('either decodes arbitrary bytes as a canonical update or throws a CodecError', async () => {
     const change = fc.tuple(fc.nat(), fc.nat({ max: 255 }));
     const mutated = fc
       .tuple(anyUpdate, fc.array(change, { maxLength: 4 }))
@@ -133,7 +133,7 @@ describe('update codec', () => {
     const noise = fc
       .tuple(fc.nat({ max: 11 }), fc.uint8Array({ maxLength: 20 }))
       .map(([code, rest]) => Buffer.from([code, ...rest]));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(mutated, noise), (found) => {
         let update: Update;
         try {

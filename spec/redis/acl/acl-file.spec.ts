@@ -1,7 +1,7 @@
 /** Fuzzes the ACL file parser against the rule parser and the writer. */
 import { createHash } from 'node:crypto';
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { aclCatalogue } from '../../../lib/commands/dispatch/catalogue.ts';
 import { parseAclFile } from '../../../lib/redis/acl/acl-file.ts';
 import { describePermissions as describeRights } from '../../../lib/redis/acl/description.ts';
@@ -23,7 +23,7 @@ const rules = fc.array(
 );
 
 describe('the ACL file format', () => {
-  it('round-trips every accepted rule', () => {
+  it('round-trips every accepted rule', async () => {
     const property = fc.property(rules, (list) => {
       const rights = applyAclRules(defaultPermissions(terms), list, terms, () => {});
       const { users, errors } = parseAclFile(
@@ -34,14 +34,14 @@ describe('the ACL file format', () => {
       expect(errors).to.deep.equal([]);
       expect(users.get('u')?.permissions).to.deep.equal(rights);
     });
-    fc.assert(property, {
+    await fc.assert(property, {
       numRuns: 500,
       examples: [[['%RW~*', '~a']], [['(~a) &b))']], [['+get|a +@all']]],
     });
   });
 
-  it('reports malformed input with its line number instead of throwing', () => {
-    fc.assert(
+  it('reports malformed input with its line number instead of throwing', async () => {
+    await fc.assert(
       fc.property(rules, (list) => {
         const { errors } = parseAclFile(`user u ${list.join(' ')}`, 'f', terms);
         for (const fault of errors) expect(fault).to.match(/f:\d/);

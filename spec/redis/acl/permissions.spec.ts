@@ -1,7 +1,7 @@
 /** Tests parsing, enforcing and formatting ACL rules. */
 import { createHash } from 'node:crypto';
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { aclCatalogue } from '../../../lib/commands/dispatch/catalogue.ts';
 import { type AccessRequest, findAclDenial } from '../../../lib/redis/acl/access-check.ts';
 import { describePermissions as describeRights } from '../../../lib/redis/acl/description.ts';
@@ -61,8 +61,8 @@ const accessRequest = (request: string, reads = true): AccessRequest => {
 };
 
 describe('ACL user permissions', () => {
-  it('reproduces the same permissions when their description is applied to a new user', () => {
-    fc.assert(
+  it('reproduces the same permissions when their description is applied to a new user', async () => {
+    await fc.assert(
       fc.property(rules, (words) => {
         const permissions = fromRules(words.join(' '));
         const again = fromRules(describeRights(permissions, aclCatalogue));

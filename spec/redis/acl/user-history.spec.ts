@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { aclCatalogue } from '../../../lib/commands/dispatch/catalogue.ts';
 import {
   compactHistory,
@@ -25,7 +25,7 @@ const change = (kind: UserChange['kind'], atMs: number, ...rules: string[]): Use
 });
 
 describe('the history of a ring-wide user', () => {
-  it('merges to the same result in any order', () => {
+  it('merges to the same result in any order', async () => {
     const changes = fc.tuple(
       fc.constantFrom(...userChangeKinds),
       fc.nat(5),
@@ -37,7 +37,7 @@ describe('the history of a ring-wide user', () => {
         rows.map((row) => change(...row)),
       ),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(history, history, history, (a, b, c) => {
         expect(merge(merge(a, b), c)).to.deep.equal(merge(merge(c, b), a));
         expect(merge(a, structuredClone(a))).to.equal(a);

@@ -3,7 +3,7 @@
  * limit check. An operation that fails to consume fuel would hang these tests.
  */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { ScriptReply } from '../../../lib/redis/lua/host.ts';
 import { runLocalScript } from './engines.ts';
 
@@ -179,7 +179,7 @@ describe('script resource limits', () => {
     });
   }
 
-  it('finds the first occurrence of a long substring within the fuel limit', () => {
+  it('finds the first occurrence of a long substring within the fuel limit', async () => {
     const pieces = (max: number) =>
       fc.array(fc.constantFrom('a', 'ab', 'a'.repeat(130)), { minLength: 1, maxLength: max });
     const property = fc.property(pieces(12), pieces(3), fc.nat(200), (texts, parts, start) => {
@@ -187,7 +187,7 @@ describe('script resource limits', () => {
       const found = runLocalScript(`return ('${text}'):find('${needle}', ${start + 1}, true) or 0`);
       expect(found).to.equal(text.indexOf(needle, start) + 1);
     });
-    fc.assert(property, { numRuns: 300 });
+    await fc.assert(property, { numRuns: 300 });
     const source = "return (('a'):rep(1e5) .. 'b'):find(('a'):rep(3000) .. 'b', 1, true)";
     expect(outcomeOf(source)).to.equal(97_001);
   });

@@ -98,7 +98,7 @@ export class ScriptRecorder {
         redis.write(this.#rewriteRequest(request, connection));
       }
     });
-    redis.on('data', (chunk) => {
+    redis.on('data', (chunk: Buffer) => {
       const { frames, rest } = splitFrames(Buffer.concat([bytes, chunk]));
       bytes = Buffer.from(rest);
       for (const frame of frames) {

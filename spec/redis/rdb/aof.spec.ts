@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
 import { parseManifest } from '../../../lib/commands/load/aof-manifest.ts';
 import { AofReader } from '../../../lib/redis/rdb/aof-reader.ts';
@@ -19,9 +19,9 @@ function encode(commands: readonly Buffer[][]): Buffer {
   return Buffer.concat(requests.map((args) => encodeRequest(...args)));
 }
 
-function fuzz(valid: Buffer, parse: (bytes: Buffer) => unknown): void {
+async function fuzz(valid: Buffer, parse: (bytes: Buffer) => unknown): Promise<void> {
   const edits = fc.array(fc.tuple(fc.nat(valid.length - 1), fc.nat(255)), { maxLength: 4 });
-  fc.assert(
+  await fc.assert(
     fc.property(edits, (changes) => {
       const damaged = Buffer.from(valid);
       for (const [at, byte] of changes) damaged[at] = byte;
@@ -65,9 +65,9 @@ describe('AofReader', () => {
     }
   });
 
-  it('fails only with a CodecError on damaged input', () => {
+  it('fails only with a CodecError on damaged input', async () => {
     const set = ['SET', 'key', 'value'].map((text) => Buffer.from(text));
-    fuzz(Buffer.concat([encode([]), encode([set, set])]), (bytes) => [
+    await fuzz(Buffer.concat([encode([]), encode([set, set])]), (bytes) => [
       ...new AofReader().take(bytes),
     ]);
   });
@@ -99,9 +99,9 @@ describe('parseManifest', () => {
 
 describe('DumpFileReader', () => {
   for (const server of ['redis-8.8', 'valkey-9.1']) {
-    it(`fails only with a CodecError on a damaged dump of ${server}`, () => {
+    it(`fails only with a CodecError on a damaged dump of ${server}`, async () => {
       const file = readFileSync(join(root, 'spec/redis/rdb/fixtures', server, 'dump/dump.rdb'));
-      fuzz(file, (bytes) => [...new DumpFileReader().take(bytes)]);
+      await fuzz(file, (bytes) => [...new DumpFileReader().take(bytes)]);
     });
   }
 });

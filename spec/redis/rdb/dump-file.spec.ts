@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
 import { encodeDump, encodeLibraryDump } from '../../../lib/redis/rdb/dump.ts';
 import {

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
 import { crc64Of } from '../../../lib/redis/rdb/crc64.ts';
 import { decodeDump, encodeDump, isValidDump } from '../../../lib/redis/rdb/dump.ts';
@@ -84,8 +84,8 @@ describe('DUMP payload', () => {
     expect(crc64Of(Buffer.from('123456789')).toString('hex')).to.equal('cad9b8c414d9c6e9');
   });
 
-  it('round-trips values of every type', () => {
-    fc.assert(
+  it('round-trips values of every type', async () => {
+    await fc.assert(
       fc.property(value, (before) => {
         const dump = encodeDump(before);
         expect(isValidDump(dump)).to.equal(true);
@@ -95,8 +95,8 @@ describe('DUMP payload', () => {
     );
   });
 
-  it('detects truncation and any single corrupt byte', () => {
-    fc.assert(
+  it('detects truncation and any single corrupt byte', async () => {
+    await fc.assert(
       fc.property(value, fc.nat(), fc.integer({ min: 1, max: 255 }), (before, offset, change) => {
         const dump = encodeDump(before);
         const at = offset % dump.length;
@@ -108,7 +108,7 @@ describe('DUMP payload', () => {
     );
   });
 
-  it('fails only with a CodecError on a malformed body with a valid checksum', () => {
+  it('fails only with a CodecError on a malformed body with a valid checksum', async () => {
     const types = fc.constantFrom(0, 1, 2, 3, 4, 5, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 21);
     const damaged = fc.tuple(value, fc.nat(), fc.nat(255)).map(([before, offset, byte]) => {
       const body = encodeDump(before).subarray(1, -10);
@@ -116,7 +116,7 @@ describe('DUMP payload', () => {
       return body;
     });
     const body = fc.oneof(fc.uint8Array({ maxLength: 40 }).map(Buffer.from), damaged);
-    fc.assert(
+    await fc.assert(
       fc.property(types, body, (type, found) => {
         try {
           decodeDump(dumpPayload(type, Buffer.from(found)));

@@ -1,7 +1,7 @@
 /**
  * Generates the files in fixtures/NAME by running a real Redis or Valkey server:
  *
- *   node --import ./scripts/typescript.mjs spec/redis/rdb/make-fixtures.ts NAME PATH-TO-SERVER
+ *   node spec/redis/rdb/make-fixtures.ts NAME PATH-TO-SERVER
  *
  * The same data is stored as a dump, as an AOF with an RDB base and later commands, and as an AOF
  * rewritten as commands. keys.txt records the server's own keyspace. Commands that the server does

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
 import {
   Bulk,
@@ -59,8 +59,8 @@ const { anyReply } = fc.letrec<{ anyReply: Reply }>((tie) => {
 });
 
 describe('large replies', () => {
-  it('have the same encoding as small ones, and are never overestimated', () => {
-    fc.assert(
+  it('have the same encoding as small ones, and are never overestimated', async () => {
+    await fc.assert(
       fc.property(anyReply, fc.constantFrom<Protocol>(2, 3), (reply, protocol) => {
         const small = encoded(reply, protocol);
         expect(encoded([padding, reply], protocol)).to.equal(
@@ -104,7 +104,7 @@ describe('large replies', () => {
     expect(encodeReply(decodeReply(shared)).equals(encodeReply(reply))).to.equal(true);
   });
 
-  it('reject damaged references with a CodecError', () => {
+  it('reject damaged references with a CodecError', async () => {
     expect(() => decodeReply(Buffer.of(20, 0))).to.throw(CodecError);
     const bytes = fc.array(fc.constantFrom(0, 1, 2, 11, 18, 19, 20, 255));
     const decodes = (rest: number[]): void => {
@@ -114,6 +114,6 @@ describe('large replies', () => {
         expect(error).to.be.instanceOf(CodecError);
       }
     };
-    fc.assert(fc.property(bytes, decodes), { numRuns: 2000 });
+    await fc.assert(fc.property(bytes, decodes), { numRuns: 2000 });
   });
 });

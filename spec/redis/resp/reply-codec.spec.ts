@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
 import { mapKey } from '../../../lib/base/bytes.ts';
 import {
@@ -48,8 +48,8 @@ function nested(depth: number): Reply {
 }
 
 describe('reply codec', () => {
-  it('round-trips every reply type', () => {
-    fc.assert(
+  it('round-trips every reply type', async () => {
+    await fc.assert(
       fc.property(reply, (given) => {
         const back = decodeReply(encodeReply(given));
         expect(back).to.deep.equal(given);
@@ -63,8 +63,8 @@ describe('reply codec', () => {
     expect(decodeReply(encodeReply([new Bulk(mapKey(bytes))]))).to.deep.equal([bytes]);
   });
 
-  it('rejects a reply that is truncated or has trailing bytes', () => {
-    fc.assert(
+  it('rejects a reply that is truncated or has trailing bytes', async () => {
+    await fc.assert(
       fc.property(reply, fc.double({ min: 0, max: 1, maxExcluded: true }), (given, share) => {
         const bytes = encodeReply(given);
         const end = Math.floor(bytes.length * share);
@@ -74,8 +74,8 @@ describe('reply codec', () => {
     );
   });
 
-  it('throws only CodecError on arbitrary input', () => {
-    fc.assert(
+  it('throws only CodecError on arbitrary input', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => {
         try {
           decodeReply(Buffer.from(bytes));

@@ -1,7 +1,7 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ownedCopy } from '../../../lib/base/bytes.ts';
 import { ProtocolError, RequestReader } from '../../../lib/redis/resp/resp-reader.ts';
 import { encodeRequest } from '../../support/raw-client.ts';
@@ -71,8 +71,8 @@ const piece = fc.oneof(
 const cuts = fc.array(fc.nat(), { maxLength: 40 });
 
 describe('request reader', () => {
-  it('parses the same requests however the input is split', () => {
-    fc.assert(
+  it('parses the same requests however the input is split', async () => {
+    await fc.assert(
       fc.property(fc.array(piece, { maxLength: 20 }), cuts, (pieces, offsets) => {
         const bytes = Buffer.concat(pieces.map((one) => one.bytes));
         const expected = { requests: pieces.flatMap((one) => one.request), error: undefined };
@@ -82,9 +82,9 @@ describe('request reader', () => {
     );
   });
 
-  it('parses the same requests with read-ahead, even if more input arrives while they are queued', () => {
+  it('parses the same requests with read-ahead, even if more input arrives while they are queued', async () => {
     const plan = fc.record({ maxAhead: fc.integer({ min: 1, max: 8 }), perChunk: fc.nat(6) });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(piece, { maxLength: 20 }), cuts, plan, (pieces, offsets, plan) => {
         const reader = new RequestReader(maxBulkBytes);
         const requests: string[][] = [];
@@ -125,8 +125,8 @@ describe('request reader', () => {
     expect(reader.bufferedBytes).to.equal(2 * short.length);
   });
 
-  it('parses the same requests when the input arrives one byte at a time', () => {
-    fc.assert(
+  it('parses the same requests when the input arrives one byte at a time', async () => {
+    await fc.assert(
       fc.property(fc.array(piece, { maxLength: 5 }), (pieces) => {
         const bytes = Buffer.concat(pieces.map((one) => one.bytes));
         const singleBytes = [...bytes].map((byte) => Buffer.of(byte));
@@ -136,7 +136,7 @@ describe('request reader', () => {
     );
   });
 
-  it('returns the same result for random input however it is split, and never throws', () => {
+  it('returns the same result for random input however it is split, and never throws', async () => {
     const noise = fc.array(
       fc.oneof(
         fc.constantFrom('*', '$', '\r\n', '\n', '-', '0', '1', '2', '12', '"', "'", ' ', 'a', '\\'),
@@ -144,7 +144,7 @@ describe('request reader', () => {
       ),
       { maxLength: 40 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(noise, cuts, (parts, offsets) => {
         const bytes = Buffer.from(parts.join(''), 'latin1');
         expect(read(split(bytes, offsets))).to.deep.equal(read([Buffer.from(bytes)]));
@@ -153,8 +153,8 @@ describe('request reader', () => {
     );
   });
 
-  it('never overwrites a returned argument as long as its input chunk is unchanged', () => {
-    fc.assert(
+  it('never overwrites a returned argument as long as its input chunk is unchanged', async () => {
+    await fc.assert(
       fc.property(fc.array(piece, { maxLength: 20 }), cuts, (pieces, offsets) => {
         const reader = new RequestReader(maxBulkBytes);
         const returned: Buffer[] = [];

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import RedisParser from 'redis-parser';
 import { mapKey } from '../../../lib/base/bytes.ts';
 import {
@@ -146,8 +146,8 @@ describe('reply writer', () => {
     });
   }
 
-  it('produces output that a RESP2 client decodes to the original replies', () => {
-    fc.assert(
+  it('produces output that a RESP2 client decodes to the original replies', async () => {
+    await fc.assert(
       fc.property(fc.array(sample, { minLength: 1, maxLength: 30 }), (samples) => {
         const writer = new ReplyWriter(new OutputPages());
         for (const { reply } of samples) writer.write(reply, 2);
@@ -161,12 +161,12 @@ describe('reply writer', () => {
     );
   });
 
-  it('does not mix the output of writers that share pages', () => {
+  it('does not mix the output of writers that share pages', async () => {
     const steps = fc.array(
       fc.record({ writer: fc.nat(2), bytes: fc.nat(30_000), take: fc.boolean() }),
       { maxLength: 60 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (all) => {
         const pages = new OutputPages();
         const writers = [0, 1, 2].map(() => new ReplyWriter(pages));

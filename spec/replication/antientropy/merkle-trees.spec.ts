@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type MaybePromise, noop, runWithCallbacks } from '../../../lib/base/maybe-promise.ts';
 import { type Record, removeSiblings } from '../../../lib/model/causal/record.ts';
 import { LeafReader } from '../../../lib/replication/antientropy/leaf-reader.ts';
@@ -100,7 +100,7 @@ describe('Merkle trees', () => {
       expect(incremental).to.deep.equal(await rebuildLeaves(harness));
       await harness.end();
     };
-    await fc.assert(fc.asyncProperty(fc.nat(), fc.array(step, { maxLength: 40 }), run), {
+    await fc.assert(fc.property(fc.nat(), fc.array(step, { maxLength: 40 }), run), {
       numRuns: 150,
     });
   });

@@ -1,10 +1,9 @@
+import { setImmediate as endTick } from 'node:timers/promises';
 import { expect } from 'chai';
 import { Deferred } from '../../../lib/base/maybe-promise.ts';
 import { ReadCoalescer } from '../../../lib/replication/blocking/read-coalescer.ts';
 
 describe('ReadCoalescer', () => {
-  const endTick = (): Promise<void> => new Promise(setImmediate);
-
   it('gives callers that arrive during a read the result of the next one', async () => {
     const coalescer = new ReadCoalescer();
     const started: Deferred<string>[] = [];

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { decodeConsumer } from '../../../lib/commands/stream/stream-format.ts';
 import {
   encodeField,
@@ -78,12 +78,12 @@ describe('the formats of field expiry and eviction', () => {
     expect(decodeUsageReport(row('usage report'))).to.deep.equal(sampleUsage);
   });
 
-  it('keep any field value, even one that looks like a header', () => {
+  it('keep any field value, even one that looks like a header', async () => {
     const time = fc.oneof(fc.constant(0), fc.integer({ min: 1, max: 2 ** 48 - 1 }));
     const values = fc
       .tuple(time, fc.nat(20), fc.string())
       .map(([atMs, cut, rest]) => fieldHeader(atMs).slice(0, cut) + rest);
-    fc.assert(
+    await fc.assert(
       fc.property(values, time, (value, atMs) => {
         const stored = encodeField(value, atMs);
         expect([fieldValueOf(stored), fieldExpiryOf(stored)]).to.deep.equal([value, atMs]);

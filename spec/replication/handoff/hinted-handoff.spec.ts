@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Record } from '../../../lib/model/causal/record.ts';
 import type { MembershipChange } from '../../../lib/model/ring/layout-changes.ts';
 import type { RecordKey } from '../../../lib/storage/records/record-key.ts';
@@ -9,7 +9,7 @@ import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
 import { joinChange, nodeIdOf, ReplicationHarness } from '../replication-harness.ts';
 
 const recordKeys = Array.from({ length: 30 }, (_, index) => recordKeyOf(`k${index}`, index % 3));
-const records = fc.sample(
+const records = await fc.sample(
   smallRecord().filter(({ vv }) => vv.length > 0),
   { numRuns: recordKeys.length, seed: 9 },
 );

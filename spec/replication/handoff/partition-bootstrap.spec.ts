@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
 import { mergeRecords, type Record } from '../../../lib/model/causal/record.ts';
 import type { RecordKey } from '../../../lib/storage/records/record-key.ts';
@@ -8,7 +8,7 @@ import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
 import { joinChange, nodeIdOf, ReplicationHarness } from '../replication-harness.ts';
 
 const nonEmptyRecord = smallRecord().filter(({ vv }) => vv.length > 0);
-const [value] = fc.sample(
+const [value] = await fc.sample(
   nonEmptyRecord.filter(({ siblings }) => siblings.length > 1),
   { numRuns: 1, seed: 3 },
 );
@@ -33,7 +33,7 @@ async function writeToQuorum(
 describe('partition bootstrap', () => {
   it('gives a new owner every write that any old owner has', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.nat(1e6),
         fc.constantFrom('a', 'ab', 'abc', 'abcde'),
         fc.array(nonEmptyRecord, { minLength: 1, maxLength: 40 }),
@@ -149,7 +149,7 @@ describe('partition bootstrap', () => {
     const harness = await ReplicationHarness.of(3, 'ab', { n: 3, w: 2 });
     const recordKeys = await writeToQuorum(
       harness,
-      fc.sample(nonEmptyRecord, { numRuns: 30, seed: 3 }),
+      await fc.sample(nonEmptyRecord, { numRuns: 30, seed: 3 }),
     );
     await harness.addNode('d');
     const { replicaHarness, topology } = harness.node('d');

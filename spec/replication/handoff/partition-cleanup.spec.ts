@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
 import type { Record } from '../../../lib/model/causal/record.ts';
 import type { RecordKey } from '../../../lib/storage/records/record-key.ts';
@@ -20,9 +20,9 @@ async function populate(
   seed: number,
 ): Promise<Map<string, Record>> {
   const written = new Map<string, Record>();
-  for (const [index, record] of fc
-    .sample(nonEmptyRecord, { numRuns: recordKeys.length, seed })
-    .entries()) {
+  for (const [index, record] of (
+    await fc.sample(nonEmptyRecord, { numRuns: recordKeys.length, seed })
+  ).entries()) {
     const recordKey = recordKeys[index] as RecordKey;
     written.set(recordKey.id, record);
     for (const node of nodes) if (node.owns(recordKey)) await node.mergeRecord(recordKey, record);
@@ -61,7 +61,7 @@ describe('partition cleanup on a former owner', () => {
       (name) => name !== owner && harness.node(name).owns(stray),
     );
     const a = harness.node('a');
-    const [record] = fc.sample(
+    const [record] = await fc.sample(
       nonEmptyRecord.filter(({ vv }) => vv.length > 3),
       { numRuns: 1, seed: 5 },
     );
@@ -94,7 +94,7 @@ describe('partition cleanup on a former owner', () => {
     await harness.adopt(harness.next(joinChange('e')), 'abce');
     const a = harness.node('a');
     const stray = recordKeys.find((recordKey) => !a.owns(recordKey)) as RecordKey;
-    const [record] = fc.sample(nonEmptyRecord, { numRuns: 1, seed: 6 });
+    const [record] = await fc.sample(nonEmptyRecord, { numRuns: 1, seed: 6 });
     await a.mergeRecord(stray, record as Record);
     await harness.time.advance(70_000);
     expect(await a.stored()).to.deep.include(stray.storageKey);

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
 import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
 import { PeerError } from '../../../lib/cluster/transport/transport.ts';
@@ -40,13 +40,13 @@ function plain({ flushTimestamps, next, records }: TransferPage) {
 }
 
 describe('transfer messages', () => {
-  it('round-trip requests and pages', () => {
-    fc.assert(
+  it('round-trip requests and pages', async () => {
+    await fc.assert(
       fc.property(anyPage, (page) => {
         expect(plain(decodeTransferPage(encodeTransferPage(page)))).to.deep.equal(plain(page));
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.nat(),
         fc.nat(slotCount - 1),
@@ -69,8 +69,8 @@ describe('transfer messages', () => {
     );
   });
 
-  it('are rejected if they are truncated or have an invalid slot range', () => {
-    fc.assert(
+  it('are rejected if they are truncated or have an invalid slot range', async () => {
+    await fc.assert(
       fc.property(anyPage, fc.nat(), (page, cut) => {
         const bytes = encodeTransferPage(page);
         const part = bytes.subarray(0, cut % bytes.length);
@@ -92,11 +92,12 @@ describe('transfer messages', () => {
   });
 });
 
+const [record] = await fc.sample(
+  smallRecord().filter(({ siblings }) => siblings.length > 0),
+  { numRuns: 1, seed: 1 },
+);
+
 describe('TransferService', () => {
-  const [record] = fc.sample(
-    smallRecord().filter(({ siblings }) => siblings.length > 0),
-    { numRuns: 1, seed: 1 },
-  );
   const all = { from: 0, to: slotCount };
 
   async function requestPage(

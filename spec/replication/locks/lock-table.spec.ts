@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { LockRequest } from '../../../lib/replication/locks/lock-table.ts';
 import { LockTable } from '../../../lib/replication/locks/lock-table.ts';
 import { outcomeOf } from '../pipeline/pipeline-harness.ts';
@@ -7,9 +7,9 @@ import { outcomeOf } from '../pipeline/pipeline-harness.ts';
 const anyLockIds = fc.shuffledSubarray([0, 1, 2, 3, 4]);
 
 describe('LockTable', () => {
-  it('grants a request once, exactly when no earlier request needs any of its locks', () => {
+  it('grants a request once, exactly when no earlier request needs any of its locks', async () => {
     const anyRequest = fc.record({ lockIds: anyLockIds, releasesAtOnce: fc.boolean() });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.oneof(anyRequest, anyRequest, fc.nat()), { maxLength: 60, size: 'max' }),
         (steps) => {

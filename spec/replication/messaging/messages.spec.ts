@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
 import { StoreError } from '../../../lib/base/errors.ts';
 import { decodeRecord } from '../../../lib/model/causal/record-codec.ts';
@@ -40,8 +40,8 @@ function headerFields({ recordKey, layout, flushTimestamp }: KeyMessageHeader) {
 }
 
 describe('peer messages', () => {
-  it('round-trip a record with its key, layout version and flush timestamp', () => {
-    fc.assert(
+  it('round-trip a record with its key, layout version and flush timestamp', async () => {
+    await fc.assert(
       fc.property(anyHeader, fc.nat(3), anyRecord, (header, flags, record) => {
         const decoded = decodeReplicate(encodeReplicate(header, flags, record));
         expect(headerFields(decoded)).to.deep.equal(headerFields(header));
@@ -57,8 +57,8 @@ describe('peer messages', () => {
     );
   });
 
-  it('round-trip read requests and every type of read response', () => {
-    fc.assert(
+  it('round-trip read requests and every type of read response', async () => {
+    await fc.assert(
       fc.property(anyHeader, anyBytes, anyRecord, (header, version, record) => {
         const decoded = decodeReadRequest(encodeReadRequest(header, 'compare', version));
         expect([decoded.mode, decoded.version]).to.deep.equal(['compare', version]);
@@ -77,10 +77,10 @@ describe('peer messages', () => {
     );
   });
 
-  it('fail only with CodecError or StoreError on random input', () => {
+  it('fail only with CodecError or StoreError on random input', async () => {
     const decoders = [decodeReplicate, decodeHint, decodeReadRequest, decodeReadResponse];
     const garbage = fc.uint8Array({ maxLength: 200 }).map((bytes) => Buffer.from(bytes));
-    fc.assert(
+    await fc.assert(
       fc.property(garbage, fc.constantFrom(...decoders), (bytes, decode) => {
         try {
           decode(bytes);
@@ -107,9 +107,9 @@ describe('peer messages', () => {
     expect(() => decodeFlush(body)).to.throw(CodecError, 'truncated');
   });
 
-  it('use record digests that are equal exactly when the record states are equal', () => {
+  it('use record digests that are equal exactly when the record states are equal', async () => {
     const hash = (bytes: Buffer): Buffer => Buffer.from(`hashed ${bytes.toString('hex')}`);
-    fc.assert(
+    await fc.assert(
       fc.property(anyRecord, anyRecord, (a, b) => {
         const states = [a, b].map(({ vv, siblings }) =>
           JSON.stringify([vv, siblings.map(({ dot }) => dot)]),

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Throttle } from '../../../lib/replication/pipeline/admit/throttle.ts';
 import { SimRing } from '../../sim/sim-ring.ts';
 
@@ -90,7 +90,7 @@ for (const nodes of [1, 3]) {
         'DEL k',
       );
       await fc.assert(
-        fc.asyncProperty(
+        fc.property(
           fc.array(anyEdit, { minLength: 10 }),
           fc.nat(nodes - 1),
           async (edits, node) => {

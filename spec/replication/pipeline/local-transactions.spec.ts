@@ -1,7 +1,7 @@
 /** Tests single-node transactions on a real replica with a simulated disk. */
 
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { RedisError } from '../../../lib/base/errors.ts';
 import type { MaybePromise } from '../../../lib/base/maybe-promise.ts';
 import { siblingKind } from '../../../lib/model/causal/record.ts';
@@ -70,7 +70,7 @@ const step = fc.oneof(
 describe('single-node transactions', () => {
   it('preserve the total balance across crashes, whichever keys are cached', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { maxLength: 30 }), fc.integer(), async (steps, seed) => {
+      fc.property(fc.array(step, { maxLength: 30 }), fc.integer(), async (steps, seed) => {
         const harness = new BankHarness(await ReplicaHarness.started(seed));
         const open: Promise<unknown>[] = [];
         for (const one of steps) {

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
 import { encodeRecord } from '../../../lib/model/causal/record-codec.ts';
 import { quorumPolicy } from '../../../lib/replication/operations/quorum-policy.ts';
@@ -75,8 +75,8 @@ describe('forward messages', () => {
     fc.record({ commands: anyBytes, timeoutMs: fc.nat(), policy: anyPolicy, traits: anyTraits }),
   );
 
-  it('round-trip any mix of key writes and commands', () => {
-    fc.assert(
+  it('round-trip any mix of key writes and commands', async () => {
+    await fc.assert(
       fc.property(fc.array(anyRequest), (requests) => {
         expect(plain(decodeForwardedRequests(encodeForwardedRequests(requests)))).to.deep.equal(
           plain(requests),
@@ -85,7 +85,7 @@ describe('forward messages', () => {
     );
   });
 
-  it('round-trip a result, with its context only if that was requested', () => {
+  it('round-trip a result, with its context only if that was requested', async () => {
     const anyValue = optional(fc.record({ expireAtMs: anyExpiry, bytes: anyBytes }));
     const anyResult = fc.record(
       {
@@ -97,7 +97,7 @@ describe('forward messages', () => {
       },
       { requiredKeys: ['applied', 'before', 'after', 'vv'] },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(anyResult, fc.boolean(), (result, returnsContext) => {
         const body = encodeUpdateResult(
           { op: 'update', update: increment, options: { returnsContext } },
@@ -152,8 +152,8 @@ describe('commit messages', () => {
       },
     }));
 
-  it('round-trip consecutive transactions with their leases, pops and flush timestamps', () => {
-    fc.assert(
+  it('round-trip consecutive transactions with their leases, pops and flush timestamps', async () => {
+    await fc.assert(
       fc.property(fc.array(anyCommit, { maxLength: 3 }), (commits) => {
         const message = Buffer.concat(commits.map(({ body }) => body));
         const found = decodeCommits(message).map(({ records, ...header }) => ({
@@ -183,8 +183,8 @@ describe('commit messages', () => {
     expect([...parents].map(({ id }) => id)).to.deep.equal(metas.map(({ id }) => id));
   });
 
-  it('never yield part of a truncated transaction', () => {
-    fc.assert(
+  it('never yield part of a truncated transaction', async () => {
+    await fc.assert(
       fc.property(anyCommit, fc.nat(), ({ body }, at) => {
         expect(() => decodeCommits(body.subarray(0, 1 + (at % (body.length - 1))))).to.throw(
           CodecError,

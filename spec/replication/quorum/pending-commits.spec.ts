@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { PendingCommits } from '../../../lib/replication/quorum/pending-commits.ts';
 import type { RecordKey } from '../../../lib/storage/records/record-key.ts';
 import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
@@ -68,8 +68,8 @@ class Model {
 }
 
 describe('PendingCommits', () => {
-  it('makes a reader wait for exactly the earlier commits on its key, and fail with any of them', () => {
-    fc.assert(
+  it('makes a reader wait for exactly the earlier commits on its key, and fail with any of them', async () => {
+    await fc.assert(
       fc.property(fc.array(anyStep, { maxLength: 60, size: 'max' }), (steps) => {
         const model = new Model();
         for (const step of steps) {

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { mergeRecords, type Record } from '../../../lib/model/causal/record.ts';
 import { ReadQuorumTracker } from '../../../lib/replication/quorum/read-quorum-tracker.ts';
 import { recordDigest } from '../../../lib/replication/reads/read-messages.ts';
@@ -10,8 +10,8 @@ const replicas = (count: number) => fc.array(smallRecord(), { minLength: count, 
 const digest = (record: Record): Buffer => recordDigest(record, (bytes) => bytes);
 
 describe('ReadQuorumTracker', () => {
-  it('returns the merge of R replicas for any mix of full and version-only responses', () => {
-    fc.assert(
+  it('returns the merge of R replicas for any mix of full and version-only responses', async () => {
+    await fc.assert(
       fc.property(
         replicas(3),
         fc.array(fc.boolean(), { minLength: 3, maxLength: 3 }),
@@ -42,8 +42,8 @@ describe('ReadQuorumTracker', () => {
     );
   });
 
-  it('waits for R distinct members and does not count a dropped response', () => {
-    fc.assert(
+  it('waits for R distinct members and does not count a dropped response', async () => {
+    await fc.assert(
       fc.property(replicas(2), ([a, b]) => {
         if (a === undefined || b === undefined) return;
         const tracker = new ReadQuorumTracker(2, digest);

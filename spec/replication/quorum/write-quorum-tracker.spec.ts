@@ -1,6 +1,6 @@
 /** Tests when a write has reached its quorum in each owner set. */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { WriteQuorumTracker } from '../../../lib/replication/quorum/write-quorum-tracker.ts';
 
 function withAttempts(tracker: WriteQuorumTracker, attempts: number): WriteQuorumTracker {
@@ -39,9 +39,9 @@ describe('WriteQuorumTracker', () => {
     expect(tracker.state).to.equal('reached');
   });
 
-  it('reaches the quorum if and only if W distinct nodes acknowledge, in any order', () => {
+  it('reaches the quorum if and only if W distinct nodes acknowledge, in any order', async () => {
     const responses = fc.array(fc.option(fc.nat(4), { nil: undefined }), { maxLength: 10 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 5 }), responses, (w, nodes) => {
         const tracker = withAttempts(new WriteQuorumTracker(w, [[0, 1, 2, 3, 4]]), nodes.length);
         for (const node of nodes) {
@@ -121,7 +121,7 @@ describe('WriteQuorumTracker during a layout change', () => {
     expect(withAttempts(new WriteQuorumTracker(2, [[0]]), 0).state).to.equal('short');
   });
 
-  it('reaches the quorum if and only if distinct nodes acknowledge for W distinct owners in each set', () => {
+  it('reaches the quorum if and only if distinct nodes acknowledge for W distinct owners in each set', async () => {
     const anySet = fc.uniqueArray(fc.nat(5), { minLength: 1, maxLength: 3 });
     const anyCopy = fc.tuple(fc.nat(7), fc.nat(5));
     const any = fc.record({
@@ -131,7 +131,7 @@ describe('WriteQuorumTracker during a layout change', () => {
       addedAt: fc.nat(8),
       copies: fc.array(anyCopy, { maxLength: 8 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(any, ({ w, sets, added, addedAt, copies }) => {
         const tracker = withAttempts(new WriteQuorumTracker(w, sets), copies.length);
         for (const [at, [member, owner]] of copies.entries()) {

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { noop } from '../../../lib/base/maybe-promise.ts';
 import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
 import { encodeRecord } from '../../../lib/model/causal/record-codec.ts';
@@ -21,7 +21,7 @@ describe('findDifferingElements', () => {
     const timestamps = fc.array(fc.nat({ max: 2 }), { minLength: 1, maxLength: 40 });
     let runs = 0;
     await fc.assert(
-      fc.asyncProperty(timestamps, timestamps, async (local, remote) => {
+      fc.property(timestamps, timestamps, async (local, remote) => {
         runs += 1;
         const meta = recordKeyOf(`key ${runs}`);
         const recordKeys = Array.from({ length: 40 }, (_, at) =>

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Deferred } from '../../../lib/base/maybe-promise.ts';
 import { peerKinds } from '../../../lib/cluster/transport/peer-messages.ts';
 import { PeerError } from '../../../lib/cluster/transport/transport.ts';
@@ -54,7 +54,7 @@ function bare(seen: VisibleValue | undefined): VisibleValue | undefined {
 describe('digest reads', () => {
   it('return the merged value of R owners, whichever owner missed a write', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.nat(1e6), records, fc.nat(2), async (seed, written, missing) => {
+      fc.property(fc.nat(1e6), records, fc.nat(2), async (seed, written, missing) => {
         const harness = await ReplicationHarness.of(seed, 'abcd');
         const recordKeys = written.map((_, index) => recordKeyOf(`k${index % 12}`, index % 3));
         for (const [index, recordKey] of recordKeys.entries()) {

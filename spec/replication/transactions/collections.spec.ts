@@ -1,6 +1,6 @@
 /** Tests collections on a real replica with a simulated disk. */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { maxPackedElements } from '../../../lib/storage/records/packs.ts';
 import { DeadElementCleaner } from '../../../lib/storage/replica/dead-element-cleaner.ts';
 import { removeFlushedRecords } from '../../../lib/storage/replica/flushed-records.ts';
@@ -125,7 +125,7 @@ describe('collection elements', () => {
       fc.constantFrom('delete', 'flush', 'removeFlushed', 'removeDead', 'crash'),
     );
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { maxLength: 25 }), async (steps) => {
+      fc.property(fc.array(step, { maxLength: 25 }), async (steps) => {
         const fresh = new CartHarness(await ReplicaHarness.started(2));
         let model: Record<string, string> = {};
         for (const [at, one] of steps.entries()) {

@@ -1,6 +1,6 @@
 /** Tests in-place updates of string values. */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   PatchedValues,
   type PatchResult,
@@ -20,8 +20,8 @@ function withPart(old: Buffer, offset: number, part: Buffer): Buffer {
 }
 
 describe('a patched value', () => {
-  it('matches a copy-on-write model across patches and undos, and never modifies the stored value', () => {
-    fc.assert(
+  it('matches a copy-on-write model across patches and undos, and never modifies the stored value', async () => {
+    await fc.assert(
       fc.property(bytes, fc.array(step, { maxLength: 40 }), (stored, steps) => {
         const values = new PatchedValues();
         const first = { value: stored, expected: Buffer.from(stored) };

@@ -3,7 +3,7 @@
  * converge to the same state as if each element had been written individually.
  */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { noop } from '../../../lib/base/maybe-promise.ts';
 import { siblingKind } from '../../../lib/model/causal/record.ts';
 import { ChunkWriter } from '../../../lib/model/collections/chunks.ts';
@@ -150,7 +150,7 @@ async function runSteps(steps: readonly Step[], asSnapshot: boolean): Promise<re
 describe('a collection snapshot during a network partition', () => {
   it('converges to the same state as individually written elements', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { maxLength: 14 }), async (steps) => {
+      fc.property(fc.array(step, { maxLength: 14 }), async (steps) => {
         expect(await runSteps(steps, true)).to.deep.equal(await runSteps(steps, false));
       }),
       { numRuns: 150 },

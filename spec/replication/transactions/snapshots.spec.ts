@@ -3,7 +3,7 @@
  * disk.
  */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { writeSnapshotSync } from '../../../lib/commands/collections/snapshot-writes.ts';
 import { ChunkWriter, defaultChunkBytes } from '../../../lib/model/collections/chunks.ts';
 import { Elements } from '../../../lib/model/collections/elements.ts';
@@ -202,7 +202,7 @@ describe('a collection snapshot', () => {
       fc.record({ kind: fc.constantFrom('delete', 'crash', 'removeDead', 'wait') }),
     );
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { maxLength: 12 }), async (steps) => {
+      fc.property(fc.array(step, { maxLength: 12 }), async (steps) => {
         await carts.delete();
         let expected: Fields = {};
         for (const one of steps) {

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { createRealSystem } from '../../../lib/base/runtime/system.ts';
 import {
   ConnectionScheduler,
@@ -121,10 +121,10 @@ describe('ConnectionScheduler', () => {
     expect(loop.isIdle).to.equal(true);
   });
 
-  it('runs all connections in order and exceeds the budget by at most one time slice', () => {
+  it('runs all connections in order and exceeds the budget by at most one time slice', async () => {
     const duration = fc.double({ min: 0, max: timeSliceMs, noNaN: true });
     const rounds = fc.array(fc.array(duration, { maxLength: 30 }), { maxLength: 10 });
-    fc.assert(
+    await fc.assert(
       fc.property(rounds, (iterations) => {
         const loop = new Loop();
         const names: string[] = [];

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { OutputPages } from '../../../lib/redis/resp/resp-writer.ts';
 import {
   type PendingReply,
@@ -11,11 +11,11 @@ import {
 const noopReceiver: ReplyReceiver = { complete: () => undefined, onInternalError: () => undefined };
 
 describe('ReplyQueue', () => {
-  it('emits replies in request order regardless of completion order', () => {
+  it('emits replies in request order regardless of completion order', async () => {
     const steps = fc.array(fc.record({ ready: fc.boolean(), fillNext: fc.nat() }), {
       maxLength: 60,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(steps, fc.integer({ min: 1, max: 40_000 }), (all, bulkBytes) => {
         const queue = new ReplyQueue(new OutputPages());
         const open: { pending: PendingReply; index: number }[] = [];

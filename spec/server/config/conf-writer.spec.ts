@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { RedisError } from '../../../lib/base/errors.ts';
 import { ConfReader } from '../../../lib/server/config/conf-reader.ts';
 import { rewriteConfFile } from '../../../lib/server/config/conf-writer.ts';
@@ -60,14 +60,14 @@ describe('CONFIG REWRITE', () => {
     ]);
   });
 
-  it('preserves CRLF line endings and round-trips arbitrary bytes', () => {
+  it('preserves CRLF line endings and round-trips arbitrary bytes', async () => {
     expect(setAndRewrite('port 7\r\ntimeout 5\r\n', [['timeout', '9']])).to.equal(
       'port 7\r\ntimeout 9\r\n',
     );
     const property = fc.property(fc.string({ unit: 'binary', maxLength: 8 }), (password) => {
       expect(setAndRewrite('requirepass x', [['requirepass', password]])).to.match(/^[\n -~]*$/);
     });
-    fc.assert(property, { seed: 7, numRuns: 25 });
+    await fc.assert(property, { seed: 7, numRuns: 25 });
   });
 
   it('overrides a value from an included file without modifying that file', () => {

@@ -1,11 +1,11 @@
 /** Fuzzes the masking of secrets against the command line parser. */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { parseCommandLine } from '../../../lib/server/config/command-line.ts';
 import { maskSecrets } from '../../../lib/server/launch/arguments.ts';
 
 describe('masking secret arguments', () => {
-  it('hides every value that the parser assigns to a secret directive', () => {
+  it('hides every value that the parser assigns to a secret directive', async () => {
     const word = fc.constantFrom(
       '--peer-secret',
       '--peer-secret=',
@@ -19,7 +19,7 @@ describe('masking secret arguments', () => {
       '-',
       '',
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(word), (words) => {
         const args = ['--dir', ...words.map((text, at) => text.replace('<>', `<${at}>`))];
         const title = maskSecrets(args).join(' ');

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { hostAddress, hostname, locale, percentiles } from '../../../lib/server/config/values.ts';
 
 const fragment = fc.constantFrom(...'0159.e+-_@, \n', 'en', 'US', 'UTF-8', '1e-7');
@@ -10,7 +10,7 @@ const word = fc.oneof(
 
 describe('directive value parsers', () => {
   for (const [name, kind] of Object.entries({ hostAddress, hostname, locale, percentiles })) {
-    it(`${name} rejects its input or returns a canonical single line`, () => {
+    it(`${name} rejects its input or returns a canonical single line`, async () => {
       const property = fc.property(fc.array(word, { maxLength: 2 }), (words) => {
         const value = kind.parse(words);
         if (value !== undefined)
@@ -18,7 +18,7 @@ describe('directive value parsers', () => {
             .to.equal(value)
             .and.not.contain('\n');
       });
-      fc.assert(property, { numRuns: 2000 });
+      await fc.assert(property, { numRuns: 2000 });
     });
   }
 });

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
-import { root, typeScriptNodeArgs } from '../../support/root.ts';
+import { root } from '../../support/root.ts';
 
 describe('the tuning of V8', () => {
   it('sets only flags that this version knows, and does not keep the process alive', async () => {
@@ -10,9 +10,9 @@ describe('the tuning of V8', () => {
       import * as tuning from ${JSON.stringify(join(root, 'lib/server/launch/v8-tuning.ts'))};
       tuning.tuneMemory();
       tuning.paceHeapGrowth(() => ({ cacheBytes: 2 ** 30, isTransferring: false }))();
-      tuning.tuneCompilerForRing(() => 0);
+      tuning.tuneCompilerForRing();
     `;
-    const args = ['--no-warnings', ...typeScriptNodeArgs, '--input-type=module', '--eval', program];
+    const args = ['--no-warnings', '--input-type=module', '--eval', program];
     expect(await promisify(execFile)(process.execPath, args)).to.deep.equal({
       stdout: '',
       stderr: '',

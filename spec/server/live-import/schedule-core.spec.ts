@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { scheduleRounds } from '../../../lib/server/live-import/schedule-core.ts';
 
 const command = fc.record({
@@ -8,8 +8,8 @@ const command = fc.record({
 });
 
 describe('scheduleRounds', () => {
-  it('runs every command once, and conflicting commands in their original order', () => {
-    fc.assert(
+  it('runs every command once, and conflicting commands in their original order', async () => {
+    await fc.assert(
       fc.property(fc.array(command, { maxLength: 30 }), (given) => {
         const rounds = scheduleRounds(given.map((fields, index) => ({ ...fields, index })));
         const placed = rounds.flatMap((lanes, round) =>

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SourceError, SourceLink } from '../../../lib/server/live-import/source-link.ts';
 
 /** Reads a full synchronization from `input`, which arrives `step` bytes at a time. */
@@ -43,7 +43,7 @@ const session = fc.tuple(bytes, bytes, fc.boolean()).map(([snapshot, stream, isD
 describe('SourceLink', () => {
   it('separates the snapshot from the stream however the input is split', () =>
     fc.assert(
-      fc.asyncProperty(session, steps, async ({ input, ...parts }, step) => {
+      fc.property(session, steps, async ({ input, ...parts }, step) => {
         expect(await synchronize(input, step)).to.deep.equal({
           ...parts,
           offset: 42,
@@ -54,7 +54,7 @@ describe('SourceLink', () => {
 
   it('fails with a printable SourceError on corrupt input', () =>
     fc.assert(
-      fc.asyncProperty(
+      fc.property(
         session,
         fc.nat(80),
         fc.constantFrom('', '\n-', '\n$'),

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { createRealSystem } from '../../../lib/base/runtime/system.ts';
 import { Spool } from '../../../lib/server/live-import/spool.ts';
 import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
@@ -15,7 +15,7 @@ function createSpool() {
 describe('Spool', () => {
   it('returns all bytes in order, whenever the reader starts, and leaves no files', () =>
     fc.assert(
-      fc.asyncProperty(fc.array(fc.string({ minLength: 1 })), fc.nat(10), async (pieces, ahead) => {
+      fc.property(fc.array(fc.string({ minLength: 1 })), fc.nat(10), async (pieces, ahead) => {
         const { files, spool } = createSpool();
         let output = '';
         for (const piece of pieces.slice(0, ahead)) await spool.push(Buffer.from(piece));

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { formatLogLine, LineSplitter } from '../../../lib/server/local-ring/log-line.ts';
 
 describe('local ring log formatting', () => {
@@ -27,8 +27,8 @@ describe('local ring log formatting', () => {
     }
   });
 
-  it('formats arbitrary field values on a single line', () => {
-    fc.assert(
+  it('formats arbitrary field values on a single line', async () => {
+    await fc.assert(
       fc.property(fc.dictionary(fc.string(), fc.jsonValue()), (entry) => {
         const formatted = formatLogLine('n1', JSON.stringify({ ...entry, msg: 'm' }));
         expect(formatted.includes('\n')).to.equal(/\n/.test(Object.keys(entry).join('')));
@@ -36,9 +36,9 @@ describe('local ring log formatting', () => {
     );
   });
 
-  it('reassembles lines regardless of chunk boundaries', () => {
+  it('reassembles lines regardless of chunk boundaries', async () => {
     const lines = fc.array(fc.string().map((text) => text.replaceAll('\n', ' ')));
-    fc.assert(
+    await fc.assert(
       fc.property(lines, fc.array(fc.nat()), (expected, cuts) => {
         const whole = expected.map((line) => `${line}\n`).join('');
         const found: string[] = [];

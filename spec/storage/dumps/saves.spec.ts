@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { noop } from '../../../lib/base/maybe-promise.ts';
 import { DumpFileWriter } from '../../../lib/redis/rdb/dump-file.ts';
 import { decodeSaveRecord } from '../../../lib/storage/dumps/save-record.ts';
@@ -79,9 +79,9 @@ describe('Saves', () => {
     expect(await files.names()).to.have.members(['dump.rdb', 'last-save']);
   });
 
-  it('decodes a damaged last-save file to either a valid record or undefined', () => {
+  it('decodes a damaged last-save file to either a valid record or undefined', async () => {
     const offset = fc.nat(fixture.length);
-    fc.assert(
+    await fc.assert(
       fc.property(offset, offset, fc.json(), (from, to, noise) => {
         const parts = [fixture.subarray(0, from), Buffer.from(noise), fixture.subarray(to)];
         const record = decodeSaveRecord(Buffer.concat(parts));

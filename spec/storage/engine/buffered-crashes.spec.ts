@@ -4,7 +4,7 @@
  * as durable.
  */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { mapKey } from '../../../lib/base/bytes.ts';
 import { noop } from '../../../lib/base/maybe-promise.ts';
 import { sleepFor } from '../../../lib/base/runtime/interfaces.ts';
@@ -195,7 +195,7 @@ function serialize(rows: ReadonlyMap<string, string>): string {
 describe('BufferedStorage crash recovery', () => {
   it('recovers a consistent state that includes every durably acknowledged write', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.nat(2 ** 31), async (seed) => {
+      fc.property(fc.nat(2 ** 31), async (seed) => {
         const model = new Model(seed);
         if (seed % 2 === 0) model.slowDownRemovals();
         for (let generation = 0; generation < 5; generation += 1) {
@@ -217,7 +217,7 @@ describe('BufferedStorage crash recovery', () => {
 
   it('survives a crash during the replay of a log that was never synced', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.nat(2 ** 31), async (seed) => {
+      fc.property(fc.nat(2 ** 31), async (seed) => {
         const model = new Model(seed);
         await model.start();
         for (let count = 0; count < 4; count += 1) await model.write(false);

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { StoreError } from '../../../lib/base/errors.ts';
 import {
   collectionKeyOf,
@@ -35,8 +35,8 @@ const inside = (key: Buffer, { from, to }: KeyRange): boolean =>
   Buffer.compare(from, key) <= 0 && Buffer.compare(key, to) < 0;
 
 describe('element key encoding', () => {
-  it('round-trips the collection key, element kind and element name', () => {
-    fc.assert(
+  it('round-trips the collection key, element kind and element name', async () => {
+    await fc.assert(
       fc.property(location, name, kind, name, (where, key, of, element) => {
         const parentKey = dataKey(where, key);
         const encoded = elementKey(parentKey, of, element);
@@ -48,8 +48,8 @@ describe('element key encoding', () => {
     );
   });
 
-  it('places an element only in the key range of its own collection and kind', () => {
-    fc.assert(
+  it('places an element only in the key range of its own collection and kind', async () => {
+    await fc.assert(
       fc.property(
         collectionKey,
         collectionKey,
@@ -69,8 +69,8 @@ describe('element key encoding', () => {
     );
   });
 
-  it('sorts element keys bytewise by element name', () => {
-    fc.assert(
+  it('sorts element keys bytewise by element name', async () => {
+    await fc.assert(
       fc.property(collectionKey, kind, name, name, (of, which, a, b) => {
         const order = Buffer.compare(a, b);
         const encoded = elementKey(of, which, a);

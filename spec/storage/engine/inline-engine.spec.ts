@@ -57,7 +57,7 @@ class Harness {
   async read(keys: KeyRange, view: Pick<Storage, 'cursor'> = this.engine): Promise<string[][]> {
     const cursor = view.cursor(keys);
     const found: string[][] = [];
-    for (let page = await this.time.run(cursor.next(3)); page.length > 0; ) {
+    for (let page = await this.time.run(cursor.next(3)); page.length > 0;) {
       expect(page.length).to.be.at.most(3);
       found.push(...page.map(({ key, value }) => [mapKey(key), value.toString()]));
       page = await this.time.run(cursor.next(3));

@@ -4,7 +4,7 @@
  */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
-import { root, typeScriptNodeArgs } from '../../support/root.ts';
+import { root } from '../../support/root.ts';
 import type { InspectionOutcome } from './inspect-store.ts';
 
 export interface InspectionResult {
@@ -19,7 +19,7 @@ export function inspectInChild(
   salvages = false,
 ): Promise<InspectionResult> {
   const script = join(root, 'spec', 'storage', 'engine', 'inspect-store.ts');
-  const parameters = [...typeScriptNodeArgs, script, String(salvages), ...directories];
+  const parameters = [script, String(salvages), ...directories];
   return new Promise((resolve) => {
     const child = execFile(process.execPath, parameters, (_error, stdout) => {
       const lines = stdout.split('\n').filter((line) => line !== '');

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { StoreError } from '../../../lib/base/errors.ts';
 import {
   batchKey,
@@ -34,8 +34,8 @@ const inside = (key: Buffer, { from, to }: KeyRange): boolean =>
   Buffer.compare(from, key) <= 0 && Buffer.compare(key, to) < 0;
 
 describe('storage keys', () => {
-  it('round-trips all fields of a data key', () => {
-    fc.assert(
+  it('round-trips all fields of a data key', async () => {
+    await fc.assert(
       fc.property(location, bytes, bytes, (where, key, element) => {
         const parsed = parseDataKey(dataKey(where, key, element));
         expect(parsed).to.deep.equal({ ...where, key, element });
@@ -43,11 +43,11 @@ describe('storage keys', () => {
     );
   });
 
-  it('matches a data key only to its own client key, and only if that key is under 128 bytes', () => {
+  it('matches a data key only to its own client key, and only if that key is under 128 bytes', async () => {
     const similar = fc.uint8Array({ maxLength: 3, max: 2 }).map((array) => Buffer.from(array));
     const some = fc.oneof(similar, similar, bytes);
     const db = fc.integer({ min: 0, max: 2 });
-    fc.assert(
+    await fc.assert(
       fc.property(
         location,
         some,
@@ -67,9 +67,9 @@ describe('storage keys', () => {
     );
   });
 
-  it('sorts hint keys by target node, then by data key', () => {
+  it('sorts hint keys by target node, then by data key', async () => {
     const target = fc.uint8Array({ minLength: 20, maxLength: 20 }).map((id) => Buffer.from(id));
-    fc.assert(
+    await fc.assert(
       fc.property(target, target, location, location, bytes, (one, other, a, b, key) => {
         const first = dataKey(a, key);
         const second = dataKey(b, key);
@@ -102,8 +102,8 @@ describe('storage keys', () => {
     );
   });
 
-  it('sorts data keys by slot, hash32 and database', () => {
-    fc.assert(
+  it('sorts data keys by slot, hash32 and database', async () => {
+    await fc.assert(
       fc.property(location, location, bytes, bytes, (a, b, keyA, keyB) => {
         const order = a.slot - b.slot || a.hash32 - b.hash32 || a.db - b.db;
         fc.pre(order !== 0);
@@ -113,8 +113,8 @@ describe('storage keys', () => {
     );
   });
 
-  it('encodes distinct key and element pairs as distinct storage keys', () => {
-    fc.assert(
+  it('encodes distinct key and element pairs as distinct storage keys', async () => {
+    await fc.assert(
       fc.property(location, bytes, bytes, bytes, bytes, (where, keyA, keyB, elementA, elementB) => {
         fc.pre(!keyA.equals(keyB) || !elementA.equals(elementB));
         const a = dataKey(where, keyA, elementA);
@@ -123,8 +123,8 @@ describe('storage keys', () => {
     );
   });
 
-  it('places a data key within the ranges of its scan position, slot and key family', () => {
-    fc.assert(
+  it('places a data key within the ranges of its scan position, slot and key family', async () => {
+    await fc.assert(
       fc.property(location, bytes, (where, key) => {
         const encoded = dataKey(where, key);
         const position = where.slot * 2 ** 32 + where.hash32;

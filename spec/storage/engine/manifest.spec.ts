@@ -3,7 +3,7 @@ import { mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { createRealSystem } from '../../../lib/base/runtime/system.ts';
 import { checkLevelFiles } from '../../../lib/storage/engine/level/engine-check.ts';
 import { LevelWriter } from '../../../lib/storage/engine/level/level-coding.ts';
@@ -39,13 +39,13 @@ function deleteTable(edit: LevelWriter, level: number, number: number): void {
 }
 
 describe('LevelDB log format', () => {
-  it('round-trips log records whether read at once or block by block', () => {
+  it('round-trips log records whether read at once or block by block', async () => {
     const lengths = fc.oneof(
       fc.integer({ min: 0, max: 40 }),
       fc.integer({ min: logBlockBytes - 20, max: logBlockBytes + 20 }),
       fc.constant(3 * logBlockBytes),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(lengths, { maxLength: 12 }), (sizes) => {
         const records = sizes.map((size, index) => Buffer.alloc(size, index + 1));
         const log = encodeLevelLog(records);
@@ -65,7 +65,7 @@ describe('LevelDB log format', () => {
 });
 
 describe('Manifest', () => {
-  it('preserves the set of live tables when compacted into a single edit', () => {
+  it('preserves the set of live tables when compacted into a single edit', async () => {
     const level = fc.integer({ min: 0, max: 6 });
     const number = fc.integer({ min: 1, max: 9 });
     const step = fc.oneof(
@@ -74,7 +74,7 @@ describe('Manifest', () => {
       fc.tuple(fc.constant('pointer' as const), level, number),
       fc.tuple(fc.constant('next' as const), level, number),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const live = new Set<number>();
         const records = steps.map(([action, of, which]) => {

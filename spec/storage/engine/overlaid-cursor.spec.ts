@@ -1,6 +1,6 @@
 /** Tests cursors over a mix of buffered rows and rows already flushed to the engine. */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { mapKey } from '../../../lib/base/bytes.ts';
 import {
   cleanupIndexKey,
@@ -118,36 +118,28 @@ describe('MergingCursor', () => {
 
   it('returns the latest version of each buffered or flushed row in key order', async () => {
     await fc.assert(
-      fc.asyncProperty(
-        fc.nat(2 ** 31),
-        fc.constantFrom(14, 16),
-        kinds,
-        async (seed, bits, kind) => {
-          const model = new Model(seed, 2 ** bits, kind);
-          await model.time.run(model.storage.open());
-          for (let step = 0; step < 40; step += 1) {
-            await model.write(1 + model.below(60));
-            if (model.below(3) > 0) continue;
-            const from = model.below(slotsCount);
-            const isLast = model.below(4) === 0;
-            const range = kind.rangeOf(
-              from,
-              isLast ? undefined : from + 1 + model.below(slotsCount),
-            );
-            const cursor = model.storage.cursor(range);
-            const expected = model.expectedRows(range);
-            if (model.below(2) === 0) expect(await model.read(cursor)).to.deep.equal(expected);
-            else {
-              // Concurrent writes may or may not be visible, but must not affect other rows.
-              const written = await model.write(60);
-              const found = await model.read(cursor, written);
-              expect(found).to.deep.equal(model.expectedRows(range, written));
-            }
-            if (model.below(4) === 0) await model.time.advance(model.below(2000));
+      fc.property(fc.nat(2 ** 31), fc.constantFrom(14, 16), kinds, async (seed, bits, kind) => {
+        const model = new Model(seed, 2 ** bits, kind);
+        await model.time.run(model.storage.open());
+        for (let step = 0; step < 40; step += 1) {
+          await model.write(1 + model.below(60));
+          if (model.below(3) > 0) continue;
+          const from = model.below(slotsCount);
+          const isLast = model.below(4) === 0;
+          const range = kind.rangeOf(from, isLast ? undefined : from + 1 + model.below(slotsCount));
+          const cursor = model.storage.cursor(range);
+          const expected = model.expectedRows(range);
+          if (model.below(2) === 0) expect(await model.read(cursor)).to.deep.equal(expected);
+          else {
+            // Concurrent writes may or may not be visible, but must not affect other rows.
+            const written = await model.write(60);
+            const found = await model.read(cursor, written);
+            expect(found).to.deep.equal(model.expectedRows(range, written));
           }
-          await model.time.run(model.storage.close());
-        },
-      ),
+          if (model.below(4) === 0) await model.time.advance(model.below(2000));
+        }
+        await model.time.run(model.storage.close());
+      }),
       { numRuns: 120 },
     );
   });

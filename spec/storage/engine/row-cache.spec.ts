@@ -1,11 +1,11 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { RowCache } from '../../../lib/storage/engine/inline/row-cache.ts';
 
 describe('RowCache', () => {
-  it('returns the latest row of each key, however rows grow and shrink', () => {
+  it('returns the latest row of each key, however rows grow and shrink', async () => {
     const change = fc.tuple(fc.nat(4), fc.option(fc.oneof(fc.nat(40), fc.constant(20_000))));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(change, { size: 'large' }), (changes) => {
         const cache = new RowCache(7);
         for (const [step, [number, length]] of changes.entries()) {

@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   areTotalsZero,
   type BatchRow,
@@ -24,8 +24,8 @@ const seal = (key: Buffer, body: Buffer): Buffer =>
   buildChecksummedRow(key, body.length, (target, at) => target.set(body, at), crc32);
 
 describe('checksummed rows', () => {
-  it('round-trips the body of a checksummed row', () => {
-    fc.assert(
+  it('round-trips the body of a checksummed row', async () => {
+    await fc.assert(
       fc.property(bytes, bytes, (key, body) => {
         const row = seal(key, body);
         expect(row.subarray(rowBodyStart, rowBodyEnd(row)).equals(body)).to.equal(true);
@@ -34,8 +34,8 @@ describe('checksummed rows', () => {
     );
   });
 
-  it('detects any flipped bit in a row or its key', () => {
-    fc.assert(
+  it('detects any flipped bit in a row or its key', async () => {
+    await fc.assert(
       fc.property(bytes, bytes, fc.nat(), fc.nat(7), fc.boolean(), (key, body, at, bit, inKey) => {
         const row = seal(key, body);
         const target = inKey ? key : row;
@@ -65,8 +65,8 @@ describe('checksummed rows', () => {
 describe('RowSetChecksum', () => {
   const rows = fc.array(fc.tuple(bytes, bytes), { maxLength: 20 });
 
-  it('computes the same checksum regardless of row order and of rows added and then removed', () => {
-    fc.assert(
+  it('computes the same checksum regardless of row order and of rows added and then removed', async () => {
+    await fc.assert(
       fc.property(rows, rows, (kept, gone) => {
         const one = new RowSetChecksum(nothing);
         const other = new RowSetChecksum(nothing);
@@ -107,13 +107,13 @@ describe('RowSetChecksum', () => {
     expect(seen.size).to.equal(20_000);
   });
 
-  it('turns the expected totals into the found totals when their difference is added', () => {
+  it('turns the expected totals into the found totals when their difference is added', async () => {
     const sums = fc.record({
       count: fc.nat(),
       low: fc.integer(),
       high: fc.integer(),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(sums, sums, (found, expected) => {
         const sum = new RowSetChecksum(expected);
         sum.include(subtractTotals(found, expected));

@@ -5,7 +5,7 @@
  * integrity check.
  */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { StoreError } from '../../../lib/base/errors.ts';
 import type { Appendfsync } from '../../../lib/storage/engine/group-commit.ts';
 import { testDataKey } from '../../contract/store-contract.ts';
@@ -196,7 +196,7 @@ describe('Store under random operations and faults', () => {
     const name = bufferBytes === undefined ? '' : `, with ${bufferBytes} bytes of object buffer`;
     it(`meets the durability of appendfsync ${mode} without false corruption reports${name}`, async () => {
       await fc.assert(
-        fc.asyncProperty(fc.nat(2 ** 31), async (seed) => {
+        fc.property(fc.nat(2 ** 31), async (seed) => {
           const model = new Model(seed, mode, bufferBytes);
           for (let run = 0; run < 4; run += 1) await runProcess(model);
           const cut = model.powerCut;

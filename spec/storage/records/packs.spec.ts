@@ -30,7 +30,7 @@ const record = {
 
 function elementsOf(pack: Pack) {
   const elements: typeof fields = [];
-  for (const cursor = new PackCursor(pack); cursor.next(); )
+  for (const cursor = new PackCursor(pack); cursor.next();)
     elements.push({ name: cursor.name, value: cursor.value });
   return elements;
 }

@@ -2,7 +2,7 @@
 
 import { readFileSync } from 'node:fs';
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { timestampFromMs } from '../../../lib/model/causal/hybrid-clock.ts';
 import { keyTimeOf } from '../../../lib/model/causal/key-times.ts';
 import {
@@ -53,7 +53,7 @@ function current(record: Record, nowMs: number, dot: Dot, elements: readonly Dot
 }
 
 describe('provisional metadata', () => {
-  it('resolves to the key that one server would hold after the same writes', () => {
+  it('resolves to the key that one server would hold after the same writes', async () => {
     // Writes happen at even times and expiries at odd ones.
     const anyTtl = fc.option(
       fc.nat(40).map((half) => 2 * half + 1),
@@ -110,7 +110,7 @@ describe('provisional metadata', () => {
       expect(visibleSibling(resolved, nowMs)?.expireAtMs).to.equal(expiry);
       expect(visibleOnceResolved(merged, nowMs)?.expireAtMs).to.equal(expiry);
     });
-    fc.assert(property, { seed: 77, numRuns: 2000 });
+    await fc.assert(property, { seed: 77, numRuns: 2000 });
   });
 
   it('keeps an expiry that the resolving node has missed', () => {

@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { plainSibling } from '../../../lib/model/causal/record.ts';
 import {
   emptyVersionVector,
@@ -16,7 +16,7 @@ import { Collection } from '../../../lib/storage/replica/collections/collection.
 import { recordKeyOf } from './replica-harness.ts';
 
 describe('Collection', () => {
-  it('has seen the join of all writes that were not rolled back', () => {
+  it('has seen the join of all writes that were not rolled back', async () => {
     const dot = fc.record({ actor: fc.nat(3), timestamp: fc.integer({ min: 1, max: 20 }) });
     const step = fc.tuple(fc.array(dot, { maxLength: 3 }).map(makeVersionVector), fc.boolean());
     const property = fc.property(fc.array(step), (steps) => {
@@ -30,7 +30,7 @@ describe('Collection', () => {
         expect(collection.seen).to.deep.equal(expected);
       }
     });
-    fc.assert(property);
+    await fc.assert(property);
   });
 
   it('ignores the elements and tombstones that a flush covers', () => {

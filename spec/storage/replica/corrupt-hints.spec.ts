@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { StoreError } from '../../../lib/base/errors.ts';
 import { emptyRecord, type Record } from '../../../lib/model/causal/record.ts';
 import { familyRange, hintKey } from '../../../lib/storage/engine/keys.ts';
@@ -11,7 +11,7 @@ import { nodeId, ReplicaHarness, recordKeyOf } from './replica-harness.ts';
 
 const a = nodeId(1);
 const names = ['x', 'y', 'z'];
-const [record = emptyRecord, other = emptyRecord] = fc.sample(
+const [record = emptyRecord, other = emptyRecord] = await fc.sample(
   smallRecord().filter(({ vv }) => vv.length > 0),
   { numRuns: 2, seed: 3 },
 );

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { noop } from '../../../lib/base/maybe-promise.ts';
 import { plainSibling } from '../../../lib/model/causal/record.ts';
 import { elementRange } from '../../../lib/storage/engine/element-keys.ts';
@@ -31,34 +31,30 @@ describe('the cached element names of a replica', () => {
     const action = fc.constantFrom('add', 'add', 'drop', 'read', 'read', 'forget', 'fail', 'wait');
     const step = fc.record({ action, name: fc.nat(4), ms: fc.nat(2) });
     const meta = recordKeyOf('cart');
-    const property = fc.asyncProperty(
-      fc.nat(),
-      fc.array(step, { size: '+1' }),
-      async (seed, steps) => {
-        const harness = await ReplicaHarness.started(seed);
-        const { replica, store, disk, time } = harness;
-        const cleaner = createCleaner(harness);
-        for (const [at, { action, name, ms }] of steps.entries()) {
-          const actions = {
-            add: () => write(harness, 'cart', name, at + 1),
-            drop: () => replica.maintenance.remove(elementOf('cart', name)),
-            read: () => cleaner.cleanKey(meta),
-            forget: () => replica.rows.elementNames.clear(),
-            fail: () => (name === 0 ? disk.failBatches++ : 0),
-            wait: () => undefined,
-          };
-          (async () => actions[action]())().catch(noop);
-          if (action === 'wait') await time.advance(ms);
-        }
-        await time.advance(100);
-        await harness.awaitFenceLifted();
-        const listed = replica.rows.elementNames.recordKeysOf(meta)?.map(({ id }) => id);
-        const { rows } = await harness.run(readPage(store, elementRange(meta.storageKey), 10));
-        const stored = rows.map(({ key }) => key.toString('latin1'));
-        expect(listed ?? stored).to.include.members(stored);
-        expect(replica.rows.mayHoldElements(meta) || stored.length === 0).to.equal(true);
-      },
-    );
+    const property = fc.property(fc.nat(), fc.array(step, { size: '+1' }), async (seed, steps) => {
+      const harness = await ReplicaHarness.started(seed);
+      const { replica, store, disk, time } = harness;
+      const cleaner = createCleaner(harness);
+      for (const [at, { action, name, ms }] of steps.entries()) {
+        const actions = {
+          add: () => write(harness, 'cart', name, at + 1),
+          drop: () => replica.maintenance.remove(elementOf('cart', name)),
+          read: () => cleaner.cleanKey(meta),
+          forget: () => replica.rows.elementNames.clear(),
+          fail: () => (name === 0 ? disk.failBatches++ : 0),
+          wait: () => undefined,
+        };
+        (async () => actions[action]())().catch(noop);
+        if (action === 'wait') await time.advance(ms);
+      }
+      await time.advance(100);
+      await harness.awaitFenceLifted();
+      const listed = replica.rows.elementNames.recordKeysOf(meta)?.map(({ id }) => id);
+      const { rows } = await harness.run(readPage(store, elementRange(meta.storageKey), 10));
+      const stored = rows.map(({ key }) => key.toString('latin1'));
+      expect(listed ?? stored).to.include.members(stored);
+      expect(replica.rows.mayHoldElements(meta) || stored.length === 0).to.equal(true);
+    });
     await fc.assert(property, { numRuns: 300 });
   });
 });

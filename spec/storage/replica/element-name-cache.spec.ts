@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { elementRecordKey, type RecordKey } from '../../../lib/storage/records/record-key.ts';
 import {
   ElementNameCache,
@@ -95,7 +95,7 @@ describe('ElementNameCache', () => {
     }
   });
 
-  it('lists all names of a key or none, however its list has been packed, dropped or cleared', () => {
+  it('lists all names of a key or none, however its list has been packed, dropped or cleared', async () => {
     const action = fc.constantFrom(
       'add',
       'add',
@@ -140,6 +140,6 @@ describe('ElementNameCache', () => {
           expect(idsOf(cache, one) ?? [...all]).to.have.members([...all]);
       }
     });
-    fc.assert(property, { numRuns: 200, seed: 1 });
+    await fc.assert(property, { numRuns: 200, seed: 1 });
   });
 });

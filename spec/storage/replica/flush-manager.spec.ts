@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { StoreError } from '../../../lib/base/errors.ts';
 import { type Timestamp, timestampFromMs } from '../../../lib/model/causal/hybrid-clock.ts';
 import { emptyRecord, putSibling, removeSiblings } from '../../../lib/model/causal/record.ts';
@@ -52,7 +52,7 @@ describe('FLUSHDB on a replica', () => {
       maxLength: 12,
     });
     await fc.assert(
-      fc.asyncProperty(fc.nat(1e6), remoteFlush, async (seed, flushes) => {
+      fc.property(fc.nat(1e6), remoteFlush, async (seed, flushes) => {
         const harness = await ReplicaHarness.started(seed);
         const base = timestampFromMs(harness.time.wallMs);
         const highest = [0, 0, 0];
@@ -111,7 +111,7 @@ describe('FLUSHDB on a replica', () => {
 
   it('preserves newer writes and correct key counts when a flush arrives late', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.nat(1e6), async (seed) => {
+      fc.property(fc.nat(1e6), async (seed) => {
         const harness = await ReplicaHarness.started(seed);
         const { random } = harness.time;
         for (let key = 0; key < 10; key += 1) {

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { StoreError } from '../../../lib/base/errors.ts';
 import { emptyRecord, mergeRecords, type Record } from '../../../lib/model/causal/record.ts';
 import { familyRange } from '../../../lib/storage/engine/keys.ts';
@@ -29,7 +29,7 @@ async function countOnDisk(harness: ReplicaHarness): Promise<readonly number[]> 
 describe('HintStore', () => {
   it('merges writes into a single hint per target and key', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.nat(1e6),
         fc.array(nonEmptyRecord, { minLength: 1 }),
         async (seed, records) => {
@@ -57,7 +57,7 @@ describe('HintStore', () => {
 
   it('merges the hints of several targets when reading a key', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.nat(1e6), nonEmptyRecord, nonEmptyRecord, async (seed, first, second) => {
+      fc.property(fc.nat(1e6), nonEmptyRecord, nonEmptyRecord, async (seed, first, second) => {
         const harness = await ReplicaHarness.started(seed);
         await harness.run(harness.hints.put(a, recordKey, first, 'load-bearing'));
         await harness.run(harness.hints.put(b, recordKey, second, 'courtesy'));
@@ -75,7 +75,7 @@ describe('HintStore', () => {
 
   it('never downgrades a hint that counted toward W to best effort', async () => {
     const harness = await ReplicaHarness.started(1);
-    const [first, second] = fc.sample(nonEmptyRecord, { numRuns: 2, seed: 3 });
+    const [first, second] = await fc.sample(nonEmptyRecord, { numRuns: 2, seed: 3 });
     for (const kind of ['courtesy', 'load-bearing', 'courtesy'] as const) {
       await harness.run(harness.hints.put(a, recordKey, first ?? emptyRecord, kind));
     }
@@ -86,7 +86,7 @@ describe('HintStore', () => {
 
   it('preserves hints and their counters across crashes and power failures', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.nat(1e6),
         fc.array(nonEmptyRecord, { minLength: 6 }),
         async (seed, records) => {
@@ -125,7 +125,7 @@ describe('HintStore', () => {
 
   it('corrects the hint counters when the integrity scan finds a missing row', async () => {
     const harness = await ReplicaHarness.started(5);
-    const [record = emptyRecord] = fc.sample(nonEmptyRecord, { numRuns: 1, seed: 1 });
+    const [record = emptyRecord] = await fc.sample(nonEmptyRecord, { numRuns: 1, seed: 1 });
     for (const name of ['x', 'y', 'z']) {
       await harness.run(harness.hints.put(a, recordKeyOf(name), record, 'load-bearing'));
     }
@@ -172,7 +172,7 @@ describe('HintStore', () => {
 
   it('counts uncommitted hints toward the quota', async () => {
     const harness = await ReplicaHarness.started(8);
-    const [record = emptyRecord] = fc.sample(nonEmptyRecord, { numRuns: 1, seed: 1 });
+    const [record = emptyRecord] = await fc.sample(nonEmptyRecord, { numRuns: 1, seed: 1 });
     await harness.run(harness.hints.put(a, recordKey, record, 'courtesy'));
     const each = harness.hints.bytes;
     harness.quotaBytes = each * 3;
@@ -189,7 +189,7 @@ describe('HintStore', () => {
 
   it('removes a delivered hint only if it has not changed since it was read', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.nat(1e6), nonEmptyRecord, nonEmptyRecord, async (seed, first, second) => {
+      fc.property(fc.nat(1e6), nonEmptyRecord, nonEmptyRecord, async (seed, first, second) => {
         const harness = await ReplicaHarness.started(seed);
         await harness.run(harness.hints.put(a, recordKey, first, 'load-bearing'));
         const [hint] = await harness.run(harness.hints.page(a, undefined, 1));
@@ -211,7 +211,7 @@ describe('HintStore', () => {
 
   it('keeps a new hint written while the delivered one is being removed', async () => {
     const harness = await ReplicaHarness.started(9);
-    const [first = emptyRecord, second = emptyRecord] = fc.sample(nonEmptyRecord, {
+    const [first = emptyRecord, second = emptyRecord] = await fc.sample(nonEmptyRecord, {
       numRuns: 2,
       seed: 3,
     });
@@ -266,7 +266,7 @@ describe('HintStore', () => {
 
   it('pages through the hints of each target in key order', async () => {
     const harness = await ReplicaHarness.started(13);
-    const [record = emptyRecord] = fc.sample(nonEmptyRecord, { numRuns: 1, seed: 1 });
+    const [record = emptyRecord] = await fc.sample(nonEmptyRecord, { numRuns: 1, seed: 1 });
     expect(await harness.run(harness.hints.targets())).to.deep.equal([]);
     const names = Array.from({ length: 20 }, (_, index) => `k${index}`);
     const targets = [nodeId(0), a, b];
@@ -296,7 +296,7 @@ describe('HintStore', () => {
 
   it('reports the creation time of the oldest hint, including after a restart', async () => {
     const harness = await ReplicaHarness.started(15);
-    const [record = emptyRecord] = fc.sample(nonEmptyRecord, { numRuns: 1, seed: 1 });
+    const [record = emptyRecord] = await fc.sample(nonEmptyRecord, { numRuns: 1, seed: 1 });
     expect(harness.hints.oldestAtMs).to.equal(0);
     await harness.run(harness.hints.put(a, recordKeyOf('x'), record, 'courtesy'));
     const firstAtMs = harness.hints.oldestAtMs;

@@ -1,9 +1,9 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type HashedKey, KeyTable } from '../../../lib/storage/records/key-table.ts';
 
 describe('KeyTable', () => {
-  it('behaves like a Map when hashes collide', () => {
+  it('behaves like a Map when hashes collide', async () => {
     const keys = Array.from({ length: 9 }, (_, at) => ({
       id: `${at}`,
       hash32: 2 ** 32 - 1 - (at % 3),
@@ -33,6 +33,6 @@ describe('KeyTable', () => {
         expect(table.entries).to.have.members([...model.values()]);
       }
     });
-    fc.assert(property);
+    await fc.assert(property);
   });
 });

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { StoreError } from '../../../lib/base/errors.ts';
 import { timestampFromMs } from '../../../lib/model/causal/hybrid-clock.ts';
 import {
@@ -41,8 +41,8 @@ function stored(record: Record): Buffer {
 }
 
 describe('merging a record from a peer', () => {
-  it('gives the same result as a full merge when the fast path skips decoding', () => {
-    fc.assert(
+  it('gives the same result as a full merge when the fast path skips decoding', async () => {
+    await fc.assert(
       fc.property(smallRecord(), smallRecord(), (local, incoming) => {
         const merged = mergeIncoming({ vv: local.vv, record: local }, incoming);
         expect(merged ?? local).to.deep.equal(mergeRecords(local, incoming));
@@ -63,7 +63,7 @@ describe('merging a record from a peer', () => {
 
   it('stores identical bytes through the replication fast path and the general merge', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.nat(1e6),
         fc.array(smallRecord(), { minLength: 1, maxLength: 6 }),
         async (seed, records) => {
@@ -133,7 +133,7 @@ describe('merging a record from a peer', () => {
 
   it('converges to the same record regardless of delivery order and duplicates', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.nat(1e6),
         fc.array(smallRecord(), { minLength: 1, maxLength: 6 }),
         fc.array(fc.nat(5), { maxLength: 6 }),

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { noop } from '../../../lib/base/maybe-promise.ts';
 import { elementRecordKey } from '../../../lib/storage/records/record-key.ts';
 import { PendingWrite, PendingWriteOverlay } from '../../../lib/storage/replica/rows/overlay.ts';
@@ -8,7 +8,7 @@ import { recordKeyOf } from './replica-harness.ts';
 const keys = ['a', 'b', 'c'];
 
 describe('PendingWriteOverlay', () => {
-  it('returns exactly the latest uncommitted element rows of a collection', () => {
+  it('returns exactly the latest uncommitted element rows of a collection', async () => {
     const write = fc.record({ key: fc.constantFrom(...keys), name: fc.constantFrom('', 'x', 'y') });
     const step = fc.oneof(
       { arbitrary: write, weight: 6 },
@@ -38,6 +38,6 @@ describe('PendingWriteOverlay', () => {
         }
       }
     });
-    fc.assert(property);
+    await fc.assert(property);
   });
 });

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { plainSibling, putSibling } from '../../../lib/model/causal/record.ts';
 import { expiringKeysCounter, liveKeysCounter } from '../../../lib/storage/records/counters.ts';
 import type { CurrentRecord } from '../../../lib/storage/records/current-record.ts';
@@ -56,7 +56,7 @@ async function applyStep(
 describe('SET fast path', () => {
   it('stores identical bytes through the SET fast path and the general write path', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.nat(1e6), fc.array(step, { maxLength: 12 }), async (seed, steps) => {
+      fc.property(fc.nat(1e6), fc.array(step, { maxLength: 12 }), async (seed, steps) => {
         const [fast, general] = [
           await ReplicaHarness.started(seed),
           await ReplicaHarness.started(seed),

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { dataKey } from '../../../lib/storage/engine/keys.ts';
 import { RecordCache } from '../../../lib/storage/replica/rows/record-cache.ts';
 
@@ -20,13 +20,13 @@ describe('RecordCache', () => {
     expect(cache.get(1, key(1))).to.equal(undefined);
   });
 
-  it('never returns a stale row under random puts, removals and evictions', () => {
+  it('never returns a stale row under random puts, removals and evictions', async () => {
     const operation = fc.record({
       kind: fc.constantFrom('put', 'put', 'put', 'get', 'remove'),
       number: fc.nat(200),
       length: fc.oneof(fc.constant(100), fc.nat(3000), fc.integer({ min: 15_000, max: 20_000 })),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(operation, { minLength: 100, maxLength: 600 }), (operations) => {
         const cache = new RecordCache(200 * 1024);
         const rows = new Map<number, Buffer>();

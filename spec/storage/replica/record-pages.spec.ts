@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Record } from '../../../lib/model/causal/record.ts';
 import { withoutFlushed } from '../../../lib/model/causal/visibility.ts';
 import { slotCount } from '../../../lib/model/ring/slots.ts';
@@ -50,7 +50,7 @@ async function populatedHarness(
 describe('RecordPages', () => {
   it('returns each record in the slot range once and in key order for any page size', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.nat(1e6),
         fc.array(nonEmptyRecord, { maxLength: 30 }),
         fc.record({
@@ -88,7 +88,7 @@ describe('RecordPages', () => {
   });
 
   it('omits flushed siblings from paged records and keeps newer ones', async () => {
-    const records = fc.sample(nonEmptyRecord, { seed: 4, numRuns: 30 });
+    const records = await fc.sample(nonEmptyRecord, { seed: 4, numRuns: 30 });
     const [harness] = await populatedHarness(4, records);
     await harness.run(harness.replica.flush([0], 3));
     const byKey = new Map(records.map((record, index) => [`k${index}`, { record, db: index % 3 }]));

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   emptyRecord,
   putSibling,
@@ -42,10 +42,10 @@ async function entriesOf(
 describe('replica pages for a ring-wide SCAN', () => {
   it('returns each record of the database once and in order, up to the end position', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.nat(1e6), fc.integer({ min: 1, max: 9 }), async (seed, count) => {
+      fc.property(fc.nat(1e6), fc.integer({ min: 1, max: 9 }), async (seed, count) => {
         const harness = await ReplicaHarness.started(seed);
         const { random } = harness.time;
-        const records = fc.sample(smallRecord(), { numRuns: 40, seed });
+        const records = await fc.sample(smallRecord(), { numRuns: 40, seed });
         const stored = new Map<string, Record>();
         for (const [index, record] of records.entries()) {
           // The same key name in two databases has the same scan position.
@@ -79,7 +79,7 @@ describe('replica pages for a ring-wide SCAN', () => {
     const ranges = fc.array(range, { maxLength: 6 });
     const counts = fc.constantFrom(1, 3, 10, 1000);
     await fc.assert(
-      fc.asyncProperty(fc.nat(1e6), ranges, counts, async (seed, wanted, count) => {
+      fc.property(fc.nat(1e6), ranges, counts, async (seed, wanted, count) => {
         const harness = await ReplicaHarness.started(seed);
         const names = Array.from({ length: 60 }, (_, index) => `k${index}`);
         await harness.run(

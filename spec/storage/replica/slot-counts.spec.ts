@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { MaybePromise } from '../../../lib/base/maybe-promise.ts';
 import { SlotSet } from '../../../lib/model/ring/slot-set.ts';
 import { slotCount } from '../../../lib/model/ring/slots.ts';
@@ -66,7 +66,7 @@ async function countByScan(harness: ReplicaHarness): Promise<number[]> {
 describe('SlotCounts', () => {
   it('keeps per-slot key counts exact despite writes, flushes and crashes during a recount', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.nat(), fc.array(step, { maxLength: 40 }), async (seed, steps) => {
+      fc.property(fc.nat(), fc.array(step, { maxLength: 40 }), async (seed, steps) => {
         const harness = await ReplicaHarness.started(seed);
         let inFlight: MaybePromise<unknown>[] = [];
         for (const one of steps) {

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Sibling } from '../../../lib/model/causal/record.ts';
 import { plainSibling } from '../../../lib/model/causal/record.ts';
 import type { Dot } from '../../../lib/model/causal/version-vector.ts';
@@ -66,8 +66,8 @@ const change = fc.record({
 });
 
 describe('PurgeWatermark', () => {
-  it('never advances the purge watermark past a live element', () => {
-    fc.assert(
+  it('never advances the purge watermark past a live element', async () => {
+    await fc.assert(
       fc.property(fc.array(change, { maxLength: 25 }), (changes) => {
         const elements = new Elements();
         let next = 0;

@@ -44,7 +44,7 @@ class Merge {
   /** Fills the positions from `first` to `end`, where the previous call of this pass stopped. */
   fill({ prefixes, offsets }: SortEntries, to: SortEntries, first: number, end: number): void {
     const { width } = this;
-    for (let at = first; at < end; ) {
+    for (let at = first; at < end;) {
       const start = at - (at % (2 * width));
       const middle = Math.min(start + width, offsets.length);
       const stop = Math.min(middle + width, offsets.length);

@@ -82,7 +82,7 @@ export class TreeReader implements RankIndex, TreeRoot {
   slice(from: number, to: number, reverse = false): readonly Element[] {
     const elements: Element[] = [];
     const end = Math.min(to, this.size);
-    for (let rank = Math.max(from, 0); rank < end; ) {
+    for (let rank = Math.max(from, 0); rank < end;) {
       const leaf = this.#leafAt(rank);
       for (let at = this.#offset; at < leaf.length && rank < end; at += 1, rank += 1)
         elements.push(this.#element(leaf, at));
@@ -98,7 +98,7 @@ export class TreeReader implements RankIndex, TreeRoot {
   ): Generator<Element> {
     const [first, end] = [Math.max(from, 0), Math.min(to, this.size)];
     const step = reverse ? -1 : 1;
-    for (let rank = reverse ? end - 1 : first; rank >= first && rank < Math.min(end, this.size); ) {
+    for (let rank = reverse ? end - 1 : first; rank >= first && rank < Math.min(end, this.size);) {
       const leaf = this.#leafAt(rank);
       for (let at = this.#offset; at >= 0 && at < leaf.length; at += step, rank += step) {
         if (rank < first || rank >= end) return;

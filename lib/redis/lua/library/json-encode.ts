@@ -88,7 +88,7 @@ class JsonEncoder {
 
   #object(table: Table, depth: number): string {
     let text = '{';
-    for (const steps = iteratePairs(table); steps.next(); ) {
+    for (const steps = iteratePairs(table); steps.next();) {
       if (text.length > 1) text += ',';
       text += `${this.#key(steps.key)}:${this.encode(steps.value, depth)}`;
     }

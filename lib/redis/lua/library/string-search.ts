@@ -173,7 +173,7 @@ const gsub: LuaFunction = (subject, search, replacement, limit) => {
   let result = '';
   let copied = 0;
   let count = 0;
-  for (let at = 0; count < maxCount; ) {
+  for (let at = 0; count < maxCount;) {
     const end = matcher.matchAt(at, isAnchored);
     if (end >= 0) {
       count += 1;

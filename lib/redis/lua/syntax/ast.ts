@@ -27,8 +27,7 @@ export interface FunctionNode {
 }
 
 export type BinaryOperator =
-  | ('+' | '-' | '*' | '/' | '%' | '^' | '..')
-  | ('==' | '~=' | '<' | '<=' | '>' | '>=');
+  ('+' | '-' | '*' | '/' | '%' | '^' | '..') | ('==' | '~=' | '<' | '<=' | '>' | '>=');
 
 export interface IndexNode {
   readonly kind: 'index';

@@ -29,14 +29,7 @@ import {
 import { isArrayIndex, TableLayout } from './table-layout.ts';
 
 export type LuaValue =
-  | undefined
-  | boolean
-  | number
-  | string
-  | Table
-  | LuaFunction
-  | Userdata
-  | Thread;
+  undefined | boolean | number | string | Table | LuaFunction | Userdata | Thread;
 export type LuaResults = LuaValue | readonly LuaValue[];
 export interface LuaFunction {
   (...args: LuaValue[]): LuaResults;

@@ -17,7 +17,6 @@ import { refusalText } from '../../../cluster/transport/transport.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
 import { maxMessageBytes } from '../../messaging/outbox.ts';
 import type { UpdateResult } from '../../operations/coordinator.ts';
-import type { OperationCounts } from '../../operations/operation-counts.ts';
 import type { QuorumPolicy } from '../../operations/quorum-policy.ts';
 import type { RequestIdentity } from '../../operations/request-identity.ts';
 import { CommittedEarlier } from '../../operations/request-identity.ts';
@@ -38,7 +37,6 @@ import { KeyRequest } from '../requests/key-request.ts';
 import { isResultError, type Submitter } from '../requests/write-request.ts';
 
 export interface ForwardServiceDeps {
-  readonly counts: Pick<OperationCounts, 'forwardedRequests'>;
   readonly forwardedTransactions: InFlight;
   readonly leadership: LeadershipView;
   readonly replica: Replica;
@@ -74,7 +72,6 @@ export class ForwardService {
     if (leadership.mayHaveBeenRetried(message.delayedMs)) throw new NotCoordinator();
     const requests = decodeForwardedRequests(pooledCopy(message.body));
     if (requests.length === 0) return emptyBytes;
-    this.#deps.counts.forwardedRequests += requests.length;
     const sentAtMs = system.clock.monotonicMs() - Math.max(0, message.ageMs - maxTokenAgeMs);
     const earliestMs = system.clock.monotonicMs() - message.ageMs;
     const submitAll = (): MaybePromise<Buffer> => {

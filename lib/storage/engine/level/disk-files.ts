@@ -325,7 +325,7 @@ class DiskLogFile implements LogFile {
     // During an fsync, an append may have to wait for it.
     if (this.#syncs > 0 || !this.#appendLatency.mayBlock(startMs)) return this.#appendInPool(bytes);
     try {
-      for (let at = 0; at < bytes.length; )
+      for (let at = 0; at < bytes.length;)
         at += writeSync(this.#file.fd, bytes, at, bytes.length - at);
     } catch (error) {
       return Promise.reject(toStoreError(error));
@@ -338,7 +338,7 @@ class DiskLogFile implements LogFile {
   async #appendInPool(bytes: Buffer): Promise<void> {
     const idleMs = performance.nodeTiming.idleTime;
     try {
-      for (let at = 0; at < bytes.length; )
+      for (let at = 0; at < bytes.length;)
         at += await writeAsync(this.#file.fd, bytes, at, bytes.length - at);
     } catch (error) {
       throw toStoreError(error);

@@ -35,7 +35,7 @@ export function findDuplicateLogRecord(log: Buffer): number | undefined {
  */
 function* validFragments(log: Buffer, start: number): Generator<number> {
   const blockEnd = Math.min(start + logBlockBytes, log.length);
-  for (let at = start; at + fragmentHeaderBytes <= blockEnd; ) {
+  for (let at = start; at + fragmentHeaderBytes <= blockEnd;) {
     const end = at + fragmentHeaderBytes + log.readUInt16LE(at + 4);
     if (end > blockEnd || !matchesMaskedChecksum(log, at + fragmentTypeOffset, end, at)) return;
     if (end - at >= minRecordBytes) yield at;

@@ -38,7 +38,7 @@ const entriesPerBlock = 16;
 export function readableEntries(file: Buffer): readonly TableEntry[] {
   const found: TableEntry[] = [];
   let isResyncing = false;
-  for (let at = 0; at < file.length; ) {
+  for (let at = 0; at < file.length;) {
     const { entries, end, isIntact } = parseBlock(file, at);
     if (isIntact || !isResyncing) for (const entry of entries) if (isData(entry)) found.push(entry);
     isResyncing = end === undefined || (isResyncing && !isIntact);

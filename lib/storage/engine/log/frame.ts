@@ -54,7 +54,7 @@ export function lastSyncedFrameNumber(frame: Buffer): number {
  */
 export function parseValidFrames(bytes: Buffer, start: number, crc32: Crc32): Buffer[] {
   const frames: Buffer[] = [];
-  for (let at = start; at + frameHeaderBytes <= bytes.length; ) {
+  for (let at = start; at + frameHeaderBytes <= bytes.length;) {
     const length = bytes.readUInt32LE(at);
     if (length < frameHeaderBytes || length % 8 !== 0 || at + length > bytes.length) break;
     const frame = bytes.subarray(at, at + length);

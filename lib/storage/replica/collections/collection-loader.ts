@@ -129,7 +129,7 @@ export class CollectionLoader {
     else this.#collection = indexed;
     // Catch up in time slices while the backlog shrinks. Then apply the rest at once, even if that
     // blocks clients.
-    for (let before = Number.POSITIVE_INFINITY; this.#changes.size < before; ) {
+    for (let before = Number.POSITIVE_INFINITY; this.#changes.size < before;) {
       before = this.#changes.size;
       if (before <= maxFinalChanges) break;
       await this.#deps.runInSlices(this.#applyChanges());

@@ -326,7 +326,7 @@ export class Collection implements IndexOwner {
     for (const pack of this.packs) {
       const { dot, kind } = pack;
       this.markSeen([dot]);
-      for (const cursor = new PackCursor(pack); cursor.next(); ) {
+      for (const cursor = new PackCursor(pack); cursor.next();) {
         const { name } = cursor;
         if (isSimple) this.of(kind).put(name, cursor.value);
         else if (this.#loadedPacked?.has(String.fromCharCode(kind) + name) !== true)

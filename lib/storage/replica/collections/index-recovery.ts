@@ -117,7 +117,7 @@ async function untilReadable<T>(store: Store, wait: PromiseLike<T>): Promise<T> 
 /** Yields the kind and name of each element, as the journal has them. */
 function* packedElements(packs: readonly Pack[]): Generator<string> {
   for (const pack of packs)
-    for (const cursor = new PackCursor(pack); cursor.next(); )
+    for (const cursor = new PackCursor(pack); cursor.next();)
       yield String.fromCharCode(pack.kind) + cursor.name;
 }
 

@@ -202,7 +202,7 @@ export class OpenIndex implements PageSource {
   async #writePages(pages: readonly Page[]): Promise<void> {
     const { cache, files, store } = this.#deps;
     const commits: PromiseLike<void>[] = [];
-    for (let at = 0; at < pages.length; ) {
+    for (let at = 0; at < pages.length;) {
       const first = at;
       const changes: StoreChange[] = [];
       for (let bytes = 0; at < pages.length && bytes < sliceBytes; at += 1) {

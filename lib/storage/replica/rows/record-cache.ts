@@ -299,7 +299,7 @@ export class RecordCache {
     const { bytes, words } = slab;
     const survivors: Buffer[] = [];
     let survivorBytes = 0;
-    for (let start = 0; start < this.#slabBytes; ) {
+    for (let start = 0; start < this.#slabBytes;) {
       const word = start / 4;
       const length = words[word] as number;
       if (length === 0) break;

@@ -25,7 +25,7 @@ export async function readPage(
   const cursor = store.cursor(range);
   const rows: StorageEntry[] = [];
   try {
-    for (let bytes = 0; rows.length < count && bytes < pageBytes; ) {
+    for (let bytes = 0; rows.length < count && bytes < pageBytes;) {
       const more = await cursor.next(count - rows.length);
       if (more.length === 0) return { rows, isLast: true };
       for (const row of more) {
@@ -45,7 +45,7 @@ export async function* readRowPages(
   range: KeyRange,
   count: number,
 ): AsyncGenerator<RowPage, void, void> {
-  for (let { from } = range; ; ) {
+  for (let { from } = range; ;) {
     const page = await readPage(store, { ...range, from }, count);
     yield page;
     const last = page.rows.at(-1);
