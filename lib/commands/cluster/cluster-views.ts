@@ -27,11 +27,21 @@ function cachedView(build: (map: ClientSlotMap) => Reply): View {
 }
 
 /**
- * Unlike in Redis Cluster, every master is also a replica of other masters. redis-py, and
- * node-redis with `useReplicas`, give a node the role in which it first appears, so they would miss
- * some masters. The reply therefore starts with one slot per master, listed without replicas.
+ * Unlike in Redis Cluster, every master is also a replica of other masters. redis-py gives a node the
+ * role in which it first appears, so it would miss some masters. The reply therefore starts with one
+ * slot per master, listed without replicas.
  */
-export const clusterSlotsReply: View = cachedView(({ runs, members, endpointType }) => {
+export const clusterSlotsReply: View = cachedView(formatSlots);
+
+/** CLUSTER SLOTS for clients that require each node to have a single role. */
+export const clusterSlotsWithoutReplicasReply: View = cachedView((map) =>
+  formatSlots({
+    ...map,
+    runs: map.runs.map((run) => ({ ...run, owners: run.owners.slice(0, 1) })),
+  }),
+);
+
+function formatSlots({ runs, members, endpointType }: ClientSlotMap): Reply {
   const nodes = members.map(({ id, endpoint, host, hostname, port }): Reply => {
     const alternatives: Field[] = [];
     if (endpointType !== 'ip') alternatives.push(['ip', host]);
@@ -53,7 +63,7 @@ export const clusterSlotsReply: View = cachedView(({ runs, members, endpointType
     if (rest <= end) rows.push(row({ start: rest, end }, owners));
   }
   return [...introductions.values(), ...rows];
-});
+}
 
 /** Reports one shard per distinct preference list, plus one for each member that owns no slots. */
 export const clusterShardsReply: View = cachedView(({ runs, members }) => {

@@ -20,6 +20,7 @@ import {
   clusterNodesReply,
   clusterShardsReply,
   clusterSlotsReply,
+  clusterSlotsWithoutReplicasReply,
 } from './cluster-views.ts';
 
 /** Wraps a handler so that it fails unless `cluster-enabled yes` is set. */
@@ -58,7 +59,7 @@ async function keysInSlot(
   // Keys are stored in slot order, so a slot is a contiguous range of SCAN cursors.
   const search = async (stored: number, pageKeys: number, scope?: 'whole ring'): Promise<void> => {
     const end = BigInt(stored + 1) << 32n;
-    for (let cursor = BigInt(stored) << 32n; cursor < end && found.length < count; ) {
+    for (let cursor = BigInt(stored) << 32n; cursor < end && found.length < count;) {
       const page = await coordinator.scan(0, cursor, pageKeys, { scope });
       for (const key of page.keys)
         if (slotOf(key) === slot && deps.cluster.placement.slotOf(key) === stored) found.push(key);
@@ -135,13 +136,22 @@ const view = { ...group, flags: ['stale'], arity: 2, syntax: '' } as const;
 const admin = { ...group, flags: ['admin', 'stale'] } as const;
 const change = { ...group, flags: ['admin', 'stale', 'no_async_loading'] } as const;
 
+/**
+ * With `useReplicas`, node-redis closes its connection to a master that is also listed as a replica,
+ * and then fails to start. Without replicas it reads from the masters, which saves a hop anyway.
+ */
+const clusterSlots: Handler = (call) => {
+  const isNodeRedis = call.session.libraryName.startsWith('node-redis');
+  return (isNodeRedis ? clusterSlotsWithoutReplicasReply : clusterSlotsReply)(clientSlotMap(call));
+};
+
 const views: readonly Command[] = [
   {
     ...view,
     name: 'slots',
     since: '3.0.0',
     summary: 'Return the slot ranges and their owners in preference order',
-    handler: (call) => clusterSlotsReply(clientSlotMap(call)),
+    handler: clusterSlots,
   },
   {
     ...view,

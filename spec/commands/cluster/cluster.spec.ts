@@ -113,6 +113,17 @@ describe('CLUSTER', () => {
     ]);
   });
 
+  it('SLOTS lists only masters to node-redis, which allows a node one role', () => {
+    const harness = clusterOf(healthy);
+    const session = harness.connect();
+    harness.runSync(session, 'client setinfo lib-name node-redis(app)');
+    expect(harness.runSync(session, 'cluster slots')).to.deep.equal([
+      [0, 8191, node(a, 0)],
+      [8192, 12_287, node(b, 1)],
+      [12_288, 16_383, node(c, 2)],
+    ]);
+  });
+
   it('SLOTS lists down owners after live owners', () => {
     expect(execute(clusterOf(mapWith({ [b]: 'down' })), 'cluster slots')).to.deep.equal([
       [0, 0, node(a, 0)],
