@@ -26,7 +26,7 @@ import { openLog } from './server/launch/log.ts';
 import { notifyServiceManager } from './server/launch/service-manager.ts';
 import type { SignalHandlers } from './server/launch/signals.ts';
 import {
-  paceHeapGrowth,
+  adaptToLoad,
   tuneCompilerForRing,
   tuneCompilerForSingleNode,
   tuneMemory,
@@ -76,11 +76,11 @@ async function serve(
     return;
   }
   let node: LaunchedNode | undefined;
-  let sampleHeap: ((workedMs: number) => void) | undefined;
+  let sampleLoad: ((workedMs: number) => void) | undefined;
   if (config.text('seeds') === '') tuneCompilerForSingleNode();
   else {
     tuneCompilerForRing();
-    sampleHeap = paceHeapGrowth(() => ({
+    sampleLoad = adaptToLoad(() => ({
       cacheBytes: config.number('cache-bytes'),
       isTransferring: node?.isTransferring() ?? false,
     }));
@@ -117,7 +117,7 @@ async function serve(
   const callbacks = {
     shutdown: () => stop('SHUTDOWN'),
     failed: fail,
-    onLongTick: sampleHeap,
+    onLongTick: sampleLoad,
   };
   node = await launch(config, log, callbacks, process.env['REDYNAMO_HEALTH_SOCKET']);
   log.notice('ready to accept connections', { port: node.port, version });

@@ -1,10 +1,14 @@
 /** Adjusts V8's garbage collector and compiler. These settings affect the whole process. */
 
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { CompilerPacing } from './compiler-pacing.ts';
 import { heapGrowthPercent, type MemoryNeeds, standardGrowthPercent } from './heap-pacing.ts';
 
 const samplePeriodMs = 250;
 const longTickMs = 200;
+/** Values of V8's function filters. */
+const allFunctions = '*';
+const noFunctions = '~';
 
 export function tuneMemory(): void {
   // Few objects survive a scavenge, so parallel scavenging costs more than it saves. Disabling it
@@ -21,23 +25,37 @@ export function tuneMemory(): void {
 }
 
 /**
- * Adapts the growth of the heap to its size. The returned function must be called during long ticks,
- * which block the sampling timer while the heap grows. Only ring members detect long ticks.
+ * Adapts the heap's growth and the compiler to the load of a ring member. The returned function must be
+ * called during long ticks, which block the sampling timer. Only ring members detect long ticks.
  */
-export function paceHeapGrowth(getNeeds: () => MemoryNeeds): (workedMs: number) => void {
-  let current = standardGrowthPercent;
+export function adaptToLoad(getNeeds: () => MemoryNeeds): (workedMs: number) => void {
+  const pacing = new CompilerPacing();
+  const setGrowthPercent = flagSetter('heap-growing-percent');
+  const setTurbofanFilter = flagSetter('turbo-filter');
   let longWorkEndsAtMs = 0;
   const sample = (workedMs = 0): void => {
-    const nowMs = performance.now();
+    const atMs = performance.now();
     // Keep the higher limit while the transaction commits, which takes about as long as it ran.
-    if (workedMs >= longTickMs) longWorkEndsAtMs = nowMs + workedMs;
+    if (workedMs >= longTickMs) longWorkEndsAtMs = atMs + workedMs;
     const usedBytes = getHeapStatistics().used_heap_size;
-    const percent = heapGrowthPercent(usedBytes, getNeeds(), nowMs < longWorkEndsAtMs);
-    if (percent !== current) setFlagsFromString(`--heap-growing-percent=${percent}`);
-    current = percent;
+    setGrowthPercent(heapGrowthPercent(usedBytes, getNeeds(), atMs < longWorkEndsAtMs));
+    const { user, system } = process.threadCpuUsage();
+    const isBusy = pacing.isBusy({ atMs, cpuMs: (user + system) / 1000 });
+    // V8 offers a function that the filter has rejected again later, unlike one whose budget was raised.
+    setTurbofanFilter(isBusy ? allFunctions : noFunctions);
   };
+  setTurbofanFilter(noFunctions);
   setInterval(sample, samplePeriodMs).unref();
   return sample;
+}
+
+/** Returns a function that sets a flag, unless it already has that value. */
+function flagSetter(name: string): (value: string | number) => void {
+  let current: string | number | undefined;
+  return (value) => {
+    if (value !== current) setFlagsFromString(`--${name}=${value}`);
+    current = value;
+  };
 }
 
 export function tuneCompilerForSingleNode(): void {
@@ -55,6 +73,11 @@ export function tuneCompilerForRing(): void {
   // Most loops run once or twice. Without a second copy of each, a new process needs about 7% less CPU
   // time, and the optimized code is just as fast.
   setFlagsFromString('--no-turbo-loop-peeling');
+  setFlagsFromString('--no-maglev-loop-peeling');
+  // Maglev then inlines only small functions. Hot code is compiled again by TurboFan, which inlines more.
+  setFlagsFromString('--max-maglev-inlined-bytecode-size=0');
+  // TurboFan saves little over Maglev per call, so it pays only for functions that run very often.
+  setFlagsFromString('--invocation-count-for-turbofan=10000');
   raiseInliningBudget();
 }
 

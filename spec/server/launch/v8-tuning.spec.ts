@@ -9,7 +9,7 @@ describe('the tuning of V8', () => {
     const program = `
       import * as tuning from ${JSON.stringify(join(root, 'lib/server/launch/v8-tuning.ts'))};
       tuning.tuneMemory();
-      tuning.paceHeapGrowth(() => ({ cacheBytes: 2 ** 30, isTransferring: false }))();
+      tuning.adaptToLoad(() => ({ cacheBytes: 2 ** 30, isTransferring: false }))();
       tuning.tuneCompilerForRing();
     `;
     const args = ['--no-warnings', '--input-type=module', '--eval', program];
