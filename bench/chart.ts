@@ -5,6 +5,21 @@
  * panels and their shared x axis. Series with the same name have the same colour in all panels. The
  * background follows the viewer's light or dark theme.
  */
+import {
+  assignColours,
+  formatPixels,
+  left,
+  letterWidth,
+  line,
+  middle,
+  type Rows,
+  renderDocument,
+  renderLegend,
+  right,
+  rowHeight,
+  text,
+} from './svg.ts';
+
 export interface Chart {
   readonly title: string;
   readonly x: Axis;
@@ -41,56 +56,25 @@ export interface ChartMark {
   readonly label: string;
 }
 
-const width = 800;
-const left = 64;
-const right = 770;
-const legendTop = 48;
-const rowHeight = 18;
 const panelGap = 24;
 const singlePanelHeight = 300;
 const multiPanelHeight = 180;
 /** The y axis extends to this multiple of the highest value. */
 const headroom = 1.1;
 const maxTicks = 8;
-/** A conservative estimate of the average character width, in pixels. */
-const letterWidth = 7.5;
-/** These colours are legible on both light and dark backgrounds. */
-const colours = ['#2f86d1', '#e07b28', '#2e9e77', '#c65b9b', '#9a8420', '#7d74d6'];
-
-const style = `
-  text { font: 12px system-ui, 'DejaVu Sans', sans-serif; fill: #333 }
-  .title { font-size: 15px; font-weight: 600 }
-  .ground { fill: #fff }
-  .grid { stroke: #ddd }
-  .mark { fill: #d33; fill-opacity: 0.15 }
-  .line { fill: none; stroke-width: 2; stroke-linejoin: round; stroke-linecap: round }
-  @media (prefers-color-scheme: dark) {
-    text { fill: #ddd }
-    .ground { fill: #161b22 }
-    .grid { stroke: #3a414a }
-    .mark { fill-opacity: 0.35 }
-  }`;
 
 export function renderChartSvg({ title, x, panels, marks = [] }: Chart): string {
   const series = panels.flatMap((panel) => panel.series);
   const xs = series.flatMap(({ points }) => points.map(([at]) => at));
   const xScale = createScale(x, Math.min(...xs), Math.max(...xs), [left, right]);
   const names = [...new Set(series.map(({ name }) => name))];
-  const colourOf = (name: string): string => colours[names.indexOf(name) % colours.length] ?? '';
-
-  const legend =
-    names.length > 1 ? renderLegend(names, colourOf) : { parts: [], bottom: legendTop };
+  const colourOf = assignColours(names);
+  const legend = renderLegend(names, colourOf);
   const labels = markLabels(marks, xScale, legend.bottom);
   const top = labels.bottom - 6;
   const height = panels.length > 1 ? multiPanelHeight : singlePanelHeight;
   const bottom = top + panels.length * (height + panelGap) - panelGap;
-  const dimensions = `width="${width}" height="${bottom + 52}"`;
-  return [
-    `<svg xmlns="http://www.w3.org/2000/svg" ${dimensions} viewBox="0 0 ${width} ${bottom + 52}">`,
-    `<title>${escapeXml(title)}</title>`,
-    `<style>${style}\n</style>`,
-    `<rect class="ground" ${dimensions}/>`,
-    text(left, 26, title, 'class="title"'),
+  return renderDocument(title, bottom + 52, [
     ...legend.parts,
     ...labels.parts,
     ...marks.map((mark) => shade(mark, xScale, top, bottom)),
@@ -100,25 +84,7 @@ export function renderChartSvg({ title, x, panels, marks = [] }: Chart): string 
     }),
     ...xScale.ticks.map((tick) => text(xScale.at(tick), bottom + 18, formatTick(tick), middle)),
     text((left + right) / 2, bottom + 40, x.label, middle),
-    '</svg>\n',
-  ].join('\n');
-}
-
-/** SVG elements drawn above the panels, and the y coordinate at which they end. */
-interface Rows {
-  readonly parts: readonly string[];
-  readonly bottom: number;
-}
-
-function renderLegend(names: readonly string[], colourOf: (name: string) => string): Rows {
-  const columnWidth = Math.max(...names.map(({ length }) => length)) * letterWidth + 40;
-  const columns = Math.max(1, Math.floor((right - left) / columnWidth));
-  const parts = names.flatMap((name, index) => {
-    const at = left + (index % columns) * columnWidth;
-    const y = legendTop + Math.floor(index / columns) * rowHeight;
-    return [line(colourOf(name), `M${at} ${y - 4}h16`), text(at + 22, y, name)];
-  });
-  return { parts, bottom: legendTop + Math.ceil(names.length / columns) * rowHeight };
+  ]);
 }
 
 /** Places each label above its mark, in the first row where it overlaps no other label. */
@@ -230,23 +196,4 @@ function rounded(value: number): number {
 function formatTick(tick: number): string {
   if (tick >= 1e6) return `${rounded(tick / 1e6)}M`;
   return tick >= 1e3 ? `${rounded(tick / 1e3)}k` : String(tick);
-}
-
-const middle = 'text-anchor="middle"';
-
-function text(x: number, y: number, content: string, attributes = ''): string {
-  return `<text x="${formatPixels(x)}" y="${formatPixels(y)}" ${attributes}>${escapeXml(content)}</text>`;
-}
-
-function escapeXml(content: string): string {
-  return content.replaceAll('&', '&amp;').replaceAll('<', '&lt;');
-}
-
-function line(colour: string, path: string, isDashed = false): string {
-  const dashes = isDashed ? ' stroke-dasharray="6 8"' : '';
-  return `<path class="line" stroke="${colour}"${dashes} d="${path}"/>`;
-}
-
-function formatPixels(pixels: number): string {
-  return String(Math.round(pixels * 10) / 10);
 }

@@ -8,7 +8,7 @@
  *   npm run bench:eviction -- [--parts size,hits,cpu] [--nodes 1,3] [--megabytes n] [--requests n]
  *                             [--types hash,set] [--elements 5,40] [--pipelines 1,50]
  *                             [--caches 2,40]   the data that `cpu` starts with, in MB
- *                             [--cache-bytes 256mb]
+ *                             [--cache-bytes 256mb] [--report]
  */
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -19,7 +19,8 @@ import { parseOptions } from '../spec/support/script-options.ts';
 import { RealRedis } from '../spec/support/server-process.ts';
 import { zipfianRanks } from './key-distributions.ts';
 import { cpuMicros, waitUntilIdle } from './processes.ts';
-import { formatMarkdownTable, type Row } from './table.ts';
+import { ResultTable, reportOption } from './results.ts';
+import type { Row } from './table.ts';
 
 const { values } = parseOptions(import.meta.url, {
   parts: { type: 'string', default: 'size,hits,cpu' },
@@ -31,6 +32,7 @@ const { values } = parseOptions(import.meta.url, {
   'cache-bytes': { type: 'string', default: '256mb' },
   megabytes: { type: 'string', default: '20' },
   requests: { type: 'string', default: '100000' },
+  ...reportOption,
 });
 const limitBytes = Number(values.megabytes) * 2 ** 20;
 const value = Buffer.alloc(1000, 'x');
@@ -278,7 +280,8 @@ const parts = [
 ];
 for (const { name, measure, header } of parts) {
   if (!values.parts.split(',').includes(name)) continue;
-  const rows: Row[] = [header];
-  for (const nodes of numbers(values.nodes)) rows.push(...(await measure(nodes)));
-  console.log(formatMarkdownTable(rows));
+  const table = new ResultTable(`eviction-${name}`, header);
+  for (const nodes of numbers(values.nodes))
+    for (const row of await measure(nodes)) table.add(...row);
+  table.finish(values);
 }

@@ -2,29 +2,28 @@
  * Measures the latency of an open-loop mix while one server fails: on a ring in strict and in
  * default mode, and on Redis with two replicas and three Sentinels.
  *
- *   npm run bench:failover -- [--rate n] [--nodes n] [--warm-up n] [--report]
+ *   npm run bench:failover -- [--rate n,...] [--nodes n] [--warm-up n] [--report]
  *                             [strict | default | sentinel ...]
  *
  * --warm-up first sends n requests at full speed. Without it, the faults hit processes that are
  * still compiling their code.
- * --report writes bench/results/failover.md and its chart.
+ * --report writes bench/results/failover.md, and a chart of the first rate.
  */
 
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { RequestStream } from '../spec/support/open-loop-load.ts';
-import { root } from '../spec/support/root.ts';
 import { parseOptions } from '../spec/support/script-options.ts';
 import { type Point, renderChartSvg, type Series } from './chart.ts';
 import { type FailoverTarget, faultNames, startFailoverTarget } from './failover-targets.ts';
+import { parsePositive } from './options.ts';
+import { ResultTable, reportOption } from './results.ts';
 
 const { values, positionals } = parseOptions(
   import.meta.url,
   {
     nodes: { type: 'string', default: '5' },
     rate: { type: 'string', default: '500' },
-    report: { type: 'boolean', default: false },
+    ...reportOption,
     'warm-up': { type: 'string', default: '0' },
   },
   true,
@@ -64,10 +63,13 @@ async function warmUp(clients: FailoverTarget['clients']): Promise<void> {
   );
 }
 
-async function measure({ clients, inject }: FailoverTarget): Promise<readonly Sample[]> {
+async function measure(
+  { clients, inject }: FailoverTarget,
+  rate: number,
+): Promise<readonly Sample[]> {
   await warmUp(clients);
   const samples: Sample[] = [];
-  const stream: RequestStream = new RequestStream(Number(values.rate), async (index, dueMs) => {
+  const stream: RequestStream = new RequestStream(rate, async (index, dueMs) => {
     const reply = clients[Math.floor(Math.random() * clients.length)]?.call(...commandAt(index));
     const [{ status }] = await Promise.allSettled([reply]);
     samples.push({
@@ -104,43 +106,41 @@ function summarize(
   };
 }
 
-const rows = [
-  `| Target | no fault | ${faultNames.join(' | ')} |`,
-  `| --- |${' --- |'.repeat(faultNames.length + 1)}`,
-];
+const rates = values.rate.split(',').map((rate) => parsePositive('rate', rate));
+const table = new ResultTable('failover', [
+  'Target',
+  'Requests/s',
+  'no fault',
+  ...faultNames,
+  'Errors',
+]);
 const series: Series[] = [];
-for (const name of positionals.length > 0 ? positionals : ['strict', 'default', 'sentinel']) {
-  const target = await startFailoverTarget(name, Number(values.nodes));
-  const samples = await measure(target).finally(target.close);
-  // Each window starts early, to include the requests that were in flight.
-  const cells = [
-    summarize(samples, -controlMs - bucketMs, controlMs),
-    ...faultNames.map((_, at) => summarize(samples, at * periodMs - bucketMs, periodMs)),
-  ];
-  rows.push(
-    `| ${name} | ${cells.map(({ p999, errors }) => `${Math.round(p999)} ms, ${errors} errors`).join(' | ')} |`,
-  );
-  const points: Point[] = [];
-  for (let ms = -2000; ms < faultNames.length * periodMs; ms += bucketMs)
-    points.push([ms / 1000, summarize(samples, ms, bucketMs).p999]);
-  series.push({ name, points });
+for (const rate of rates) {
+  for (const name of positionals.length > 0 ? positionals : ['strict', 'default', 'sentinel']) {
+    const target = await startFailoverTarget(name, Number(values.nodes));
+    const samples = await measure(target, rate).finally(target.close);
+    // Each window starts early, to include the requests that were in flight.
+    const windows = [
+      summarize(samples, -controlMs - bucketMs, controlMs),
+      ...faultNames.map((_, at) => summarize(samples, at * periodMs - bucketMs, periodMs)),
+    ];
+    const errors = windows.reduce((sum, window) => sum + window.errors, 0);
+    table.add(name, rate, ...windows.map(({ p999 }) => `${Math.round(p999)} ms`), errors);
+    if (rate !== rates[0]) continue;
+    const points: Point[] = [];
+    for (let ms = -2000; ms < faultNames.length * periodMs; ms += bucketMs)
+      points.push([ms / 1000, summarize(samples, ms, bucketMs).p999]);
+    series.push({ name, points });
+  }
 }
-console.log(rows.join('\n'));
-if (values.report) {
-  const title = 'Latency while one server fails';
-  const marks = faultNames.map((label, at) => ({
-    label,
-    from: (at * periodMs) / 1000,
-    to: (at * periodMs + faultMs) / 1000,
-  }));
-  const panels = [{ y: { label: 'Slowest request (ms)', isLog: true }, series }];
-  const method = `\`npm run bench:failover\` on ${values.nodes} nodes at ${values.rate} requests per second, after ${values['warm-up']} requests at full speed. Each cell gives the p99.9 over ${periodMs / 1000} s, which start with a fault of ${faultMs / 1000} s. The first column covers the ${controlMs / 1000} s before the first fault.`;
-  writeFileSync(
-    join(root, 'bench/results/failover.svg'),
-    renderChartSvg({ title, x: { label: 'Seconds' }, panels, marks }),
-  );
-  writeFileSync(
-    join(root, 'bench/results/failover.md'),
-    `# ${title}\n\n${method}\n\n${rows.join('\n')}\n\n![${title}](failover.svg)\n`,
-  );
-}
+const title = 'Slowest request';
+const marks = faultNames.map((label, at) => ({
+  label,
+  from: (at * periodMs) / 1000,
+  to: (at * periodMs + faultMs) / 1000,
+}));
+const panels = [{ y: { label: 'Milliseconds', isLog: true }, series }];
+table.finish(values, {
+  method: `Each cell gives the p99.9 over ${periodMs / 1000} s, which start with a fault of ${faultMs / 1000} s. The column without a fault covers the ${controlMs / 1000} s before the first one.`,
+  pictures: [{ title, svg: renderChartSvg({ title, x: { label: 'Seconds' }, panels, marks }) }],
+});

@@ -2,7 +2,7 @@
  * Measures DYN.LOAD of a dump of mixed keys into three local nodes, and how fast a live import then
  * applies a backlog of commands.
  *
- *   npm run bench:import -- [--keys n] [--commands n] [BUILD ...]
+ *   npm run bench:import -- [--keys n] [--commands n] [--report] [BUILD ...]
  *
  * A build is `current` (the default) or the commit of a release, such as 52c81810.
  */
@@ -15,10 +15,15 @@ import { buildRelease } from '../spec/support/released-build.ts';
 import { type RingNode, RingProcess } from '../spec/support/ring-process.ts';
 import { parseOptions } from '../spec/support/script-options.ts';
 import { createTempDirectory, RealRedis } from '../spec/support/server-process.ts';
+import { ResultTable, reportOption } from './results.ts';
 
 const { values, positionals } = parseOptions(
   import.meta.url,
-  { keys: { type: 'string', default: '200000' }, commands: { type: 'string', default: '100000' } },
+  {
+    keys: { type: 'string', default: '200000' },
+    commands: { type: 'string', default: '100000' },
+    ...reportOption,
+  },
   true,
 );
 
@@ -77,9 +82,14 @@ await source.save();
 source.disconnect();
 await server.remove();
 
-console.log(
-  '| Build | Keys | Seconds | CPU seconds | Peak RSS of each node (MB) | Live commands/s |\n| --- | --- | --- | --- | --- | --- |',
-);
+const table = new ResultTable('import', [
+  'Build',
+  'Keys',
+  'Seconds',
+  'CPU seconds',
+  'Peak RSS of each node (MB)',
+  'Live commands/s',
+]);
 for (const build of positionals.length > 0 ? positionals : ['current']) {
   const program = build === 'current' ? undefined : buildRelease(build);
   if (build !== 'current' && program === undefined) throw new Error(`unknown commit ${build}`);
@@ -93,7 +103,7 @@ for (const build of positionals.length > 0 ? positionals : ['current']) {
   ];
   const cells = [
     build,
-    loaded,
+    String(loaded),
     ...seconds.map((value) => value.toFixed(1)),
     ring.nodes.map(peakMegabytes).join(', '),
   ];
@@ -103,7 +113,8 @@ for (const build of positionals.length > 0 ? positionals : ['current']) {
   // Earlier releases have no live import.
   const hasImport = (await importer.node(0).client.info('replication')).includes('import_status');
   const rate = hasImport ? (await measureLiveImport(importer.node(0).client)).toFixed(0) : '';
-  console.log(`| ${[...cells, rate].join(' | ')} |`);
+  table.add(...cells, rate);
   await importer.killAll('SIGTERM');
   await importer.remove();
 }
+table.finish(values);

@@ -1,12 +1,16 @@
 /**
  * Measures work on one large key, and how long the clients of other keys wait meanwhile:
  *
- *   npm run bench:large-keys -- [--parts load,removals,bits] [--members n]
+ *   npm run bench:large-keys -- [--parts load,removals,copies,strings,bits] [--members n] [--report]
  *
- * `load` restores a sorted set from a Redis dump, `removals` trims large keys and removes a consumer
- * group, and `bits` compares the CPU time of SETBIT in a 100 MB bitmap and in a short one.
+ *   load       restores a sorted set from a Redis dump
+ *   removals   trims large keys and removes a consumer group
+ *   copies     creates a sorted set or list from another large key
+ *   strings    writes, reads and edits a 100 MB string
+ *   bits       compares the CPU time of SETBIT in a 100 MB bitmap and in a short one
  */
 
+import { randomBytes } from 'node:crypto';
 import { copyFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -16,21 +20,24 @@ import { parseOptions } from '../spec/support/script-options.ts';
 import { createTempDirectory, RealRedis } from '../spec/support/server-process.ts';
 import { parsePositive } from './options.ts';
 import { cpuMicros, waitUntilIdle } from './processes.ts';
-import { formatNumber, median, printRow } from './table.ts';
+import { ResultTable, reportOption } from './results.ts';
+import { formatNumber, median } from './table.ts';
 
 const { values } = parseOptions(import.meta.url, {
-  parts: { type: 'string', default: 'load,removals,bits' },
+  parts: { type: 'string', default: 'load,removals,copies,strings,bits' },
   members: { type: 'string', default: '1500000' },
+  ...reportOption,
 });
 const members = parsePositive('members', values.members);
 const removedElements = 100_000;
+const copiedElements = 1_000_000;
 const batchSize = 1000;
 const probeIntervalMs = 10;
 const bitmapBytes = 100_000_000;
 const bitsPerRound = 5000;
 const rounds = 5;
 
-type Command = readonly [name: string, ...args: (string | number)[]];
+type Command = readonly [name: string, ...args: (string | number | Buffer)[]];
 
 const pidsOf = ({ nodes }: RingProcess): number[] => nodes.map(({ pid }) => pid);
 const batchFrom = (first: number): number[] =>
@@ -54,8 +61,13 @@ function fillSortedSet(client: Redis, count: number): Promise<void> {
   ]);
 }
 
-/** Prints the duration of a command, and the longest GET or SET of another key on any node. */
-async function probe(ring: RingProcess, [name, ...args]: Command): Promise<void> {
+const waitHeader = ['Command', 'Seconds', 'Wait (ms)', 'Errors', 'Peak RSS (MB)'];
+
+/**
+ * Returns the cells of `waitHeader` after the first: the duration of a command, the longest GET or SET of
+ * another key on any node, how many of those failed, and the largest resident set so far.
+ */
+async function probe(ring: RingProcess, [name, ...args]: Command): Promise<readonly string[]> {
   await waitUntilIdle(pidsOf(ring));
   let isRunning = true;
   let waitMs = 0;
@@ -76,13 +88,14 @@ async function probe(ring: RingProcess, [name, ...args]: Command): Promise<void>
   });
   const startMs = performance.now();
   try {
-    await ring.node(0).client.call(name, ...args);
+    await ring.node(0).client.callBuffer(name, ...args);
   } finally {
     isRunning = false;
   }
   const seconds = formatNumber((performance.now() - startMs) / 1000, 1);
   await Promise.all(probing);
-  printRow([name, seconds, formatNumber(waitMs, 0), String(errors)]);
+  const peakMb = Math.max(...pidsOf(ring).map(peakResidentMb));
+  return [seconds, ...[waitMs, errors, peakMb].map((value) => formatNumber(value, 0))];
 }
 
 function peakResidentMb(pid: number): number {
@@ -90,7 +103,7 @@ function peakResidentMb(pid: number): number {
   return Math.round(Number(/VmHWM:\s*(\d+)/.exec(status)?.[1]) / 1024);
 }
 
-async function load(ring: RingProcess): Promise<void> {
+async function load(ring: RingProcess, table: ResultTable): Promise<void> {
   const dir = createTempDirectory();
   const server = await RealRedis.start('--dir', dir);
   const source = new Redis(server.port, '127.0.0.1');
@@ -99,15 +112,15 @@ async function load(ring: RingProcess): Promise<void> {
   source.disconnect();
   await server.remove();
   copyFileSync(join(dir, 'dump.rdb'), join(ring.node(0).dir, 'dump.rdb'));
-  printRow(['command', 'seconds', 'wait ms', 'errors']);
-  await probe(ring, ['DYN.LOAD']);
-  const loaded = await ring.node(1).client.zcard('board');
-  console.log(
-    `${loaded} members; peak resident MB: ${pidsOf(ring).map(peakResidentMb).join(', ')}`,
+  table.add(
+    `\`DYN.LOAD\` of ${members.toLocaleString('en')} members`,
+    ...(await probe(ring, ['DYN.LOAD'])),
   );
+  const loaded = await ring.node(1).client.zcard('board');
+  if (loaded !== members) throw new Error(`only ${loaded} of ${members} members were loaded`);
 }
 
-async function removals(ring: RingProcess): Promise<void> {
+async function removals(ring: RingProcess, table: ResultTable): Promise<void> {
   const { client } = ring.node(0);
   const half = removedElements / 2;
   await fillSortedSet(client, removedElements);
@@ -117,11 +130,51 @@ async function removals(ring: RingProcess): Promise<void> {
     ...numbers.map((n): Command => ['XADD', 'stream', '*', 'n', n]),
     ['XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', 'stream', '>'],
   ]);
-  printRow(['command', 'seconds', 'wait ms', 'errors']);
-  await probe(ring, ['XGROUP', 'DESTROY', 'stream', 'g']);
-  await probe(ring, ['XTRIM', 'stream', 'MAXLEN', half]);
-  await probe(ring, ['LTRIM', 'list', half, -1]);
-  await probe(ring, ['ZREMRANGEBYRANK', 'board', 0, half - 1]);
+  await probeEach(ring, table, {
+    '`XGROUP DESTROY` with 100,000 pending entries': ['XGROUP', 'DESTROY', 'stream', 'g'],
+    '`XTRIM` of half of 100,000': ['XTRIM', 'stream', 'MAXLEN', half],
+    '`LTRIM` of half of 100,000': ['LTRIM', 'list', half, -1],
+    '`ZREMRANGEBYRANK` of half of 100,000': ['ZREMRANGEBYRANK', 'board', 0, half - 1],
+  });
+}
+
+async function probeEach(
+  ring: RingProcess,
+  table: ResultTable,
+  commands: Readonly<Record<string, Command>>,
+): Promise<void> {
+  for (const [title, command] of Object.entries(commands))
+    table.add(title, ...(await probe(ring, command)));
+}
+
+async function copies(ring: RingProcess, table: ResultTable): Promise<void> {
+  const { client } = ring.node(0);
+  await fillSortedSet(client, copiedElements);
+  await probeEach(ring, table, {
+    '`RENAME` of a million members': ['RENAME', 'board', '{board}1'],
+    '`ZUNIONSTORE` of a million': ['ZUNIONSTORE', '{board}2', 1, '{board}1'],
+    '`RESTORE` of a million': ['RESTORE', '{board}3', 0, await dumpSortedSet()],
+    '`SORT ... STORE` of a million': ['SORT', '{board}1', 'ALPHA', 'STORE', '{board}4'],
+  });
+}
+
+async function dumpSortedSet(): Promise<Buffer> {
+  const server = await RealRedis.start();
+  const source = new Redis(server.port, '127.0.0.1');
+  await fillSortedSet(source, copiedElements);
+  const payload = await source.dumpBuffer('board');
+  source.disconnect();
+  await server.remove();
+  return payload;
+}
+
+function strings(ring: RingProcess, table: ResultTable): Promise<void> {
+  return probeEach(ring, table, {
+    '`SET` of 100 MB': ['SET', 'large', randomBytes(bitmapBytes)],
+    '`GET` of that value': ['GET', 'large'],
+    'The first `APPEND` to it': ['APPEND', 'large', 'x'],
+    'The second `APPEND`': ['APPEND', 'large', 'x'],
+  });
 }
 
 /** Returns the CPU time of all nodes for one SETBIT, in microseconds. */
@@ -133,7 +186,7 @@ async function measureBits(ring: RingProcess, key: string, bytes: number): Promi
   return (cpuMicros(pidsOf(ring)) - before) / bitsPerRound;
 }
 
-async function bits(ring: RingProcess): Promise<void> {
+async function bits(ring: RingProcess, table: ResultTable): Promise<void> {
   const part = Buffer.alloc(1_000_000, 0x55);
   for (let at = 0; at < bitmapBytes; at += part.length)
     await ring.node(0).client.setrange('large', at, part);
@@ -143,24 +196,28 @@ async function bits(ring: RingProcess): Promise<void> {
     const short = await measureBits(ring, 'short', 100);
     ratios.push((await measureBits(ring, 'large', bitmapBytes)) / short);
   }
-  const ratio = formatNumber(median(ratios), 1);
-  console.log(`SETBIT in 100 MB, ${ring.nodes.length} node(s): ${ratio} times that in 100 bytes`);
+  table.add(ring.nodes.length, formatNumber(median(ratios), 1));
 }
 
 const parts = new Map([
-  ['load', { measure: load, sizes: [3] }],
-  ['removals', { measure: removals, sizes: [3] }],
-  ['bits', { measure: bits, sizes: [1, 3] }],
+  ['load', { measure: load, sizes: [3], header: waitHeader }],
+  ['removals', { measure: removals, sizes: [3], header: waitHeader }],
+  ['copies', { measure: copies, sizes: [3], header: waitHeader }],
+  ['strings', { measure: strings, sizes: [3], header: waitHeader }],
+  ['bits', { measure: bits, sizes: [1, 3], header: ['Nodes', 'CPU in 100 MB / in 100 bytes'] }],
 ]);
 for (const name of values.parts.split(',')) {
   const part = parts.get(name);
-  if (part === undefined) throw new Error(`--parts takes load, removals and bits, got ${name}`);
+  if (part === undefined)
+    throw new Error(`--parts takes ${[...parts.keys()].join(', ')}; got ${name}`);
+  const table = new ResultTable(`large-keys-${name}`, part.header);
   for (const nodes of part.sizes) {
     const ring = await RingProcess.start({ nodes });
     try {
-      await part.measure(ring);
+      await part.measure(ring, table);
     } finally {
       await ring.remove();
     }
   }
+  table.finish(values);
 }

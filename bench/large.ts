@@ -1,7 +1,7 @@
 /**
  * Benchmarks one node with more keys than fit in its cache, from the initial load to a restart:
  *
- *   npm run bench:large [-- --keys 10000000] [--bytes 100] [--rate 5000] [--seconds 30]
+ *   npm run bench:large [-- --keys 10000000] [--bytes 100] [--rate 5000] [--seconds 30] [--report]
  *
  *   fill      writes every key once, using 50 connections and a pipeline depth of 16
  *   GET, SET  random keys, in an open loop of `--rate` commands per second
@@ -17,13 +17,14 @@ import { LoadGenerator } from './generator.ts';
 import { Histogram } from './histogram.ts';
 import type { LoadPacing } from './load.ts';
 import { cpuMicros, residentBytes, waitUntilIdle } from './processes.ts';
-import { printRow } from './table.ts';
+import { ResultTable, reportOption } from './results.ts';
 
 const { values } = parseOptions(import.meta.url, {
   keys: { type: 'string', default: '10000000' },
   bytes: { type: 'string', default: '100' },
   rate: { type: 'string', default: '5000' },
   seconds: { type: 'string', default: '30' },
+  ...reportOption,
 });
 const keysCount = Number(values.keys);
 const valueBytes = Number(values.bytes);
@@ -35,26 +36,34 @@ const pollIntervalMs = 250;
 
 const server = await ServerProcess.start();
 const generator = new LoadGenerator();
-printRow(['phase', 'seconds', 'per second', 'p99 ms', 'RSS MB', 'disk MB']);
+const table = new ResultTable('large', [
+  'Phase',
+  'Seconds',
+  'Per second',
+  'p99 (ms)',
+  'RSS (MB)',
+  'Disk (MB)',
+]);
 
 await fill();
 await measureOpenLoop('GET', 1);
 await measureOpenLoop('SET', 0);
-await timed(`SCAN, ${keysCount} keys`, scanAll);
+await timed('SCAN', scanAll);
 await timed('SIGTERM', () => server.stop());
-await timed('start', () => server.restart());
-await timed('  storage check', waitForStorageCheck);
+await timed('Start', () => server.restart());
+await timed('Storage check', waitForStorageCheck);
 await server.kill('SIGKILL');
-await timed('start after kill -9', () => server.restart());
-await timed('  storage check', waitForStorageCheck);
+await timed('Start after kill -9', () => server.restart());
+await timed('Storage check', waitForStorageCheck);
 await measureOpenLoop('GET', 1);
 generator.stop();
 await server.remove();
+table.finish(values);
 
 async function fill(): Promise<void> {
   const pace: LoadPacing = { kind: 'closed', pipeline: 16 };
-  await load('fill', { reads: 0, keys: 'latest', pace, seconds: hourSeconds });
-  await timed('  compaction', () => waitUntilIdle([server.pid]));
+  await load('Fill', { reads: 0, keys: 'latest', pace, seconds: hourSeconds });
+  await timed('Compaction', () => waitUntilIdle([server.pid]));
 }
 
 function measureOpenLoop(name: string, reads: number): Promise<void> {
@@ -98,8 +107,8 @@ async function print(name: string, tookSeconds: number, cells: readonly string[]
   const megabytes = (bytes: number): string => (bytes / 1e6).toFixed(0);
   const figures = isRunning
     ? [megabytes(residentBytes([server.pid])), megabytes(Number(await info('storage_bytes')))]
-    : [];
-  printRow([name, tookSeconds.toFixed(1), ...cells, ...figures]);
+    : ['', ''];
+  table.add(name, tookSeconds.toFixed(1), ...cells, ...figures);
 }
 
 /** Returns NaN if the process does not exist. */

@@ -2,7 +2,7 @@
  * Measures what a link costs two regions of three local nodes that are 80 ms apart: the latency of
  * commands, the delay until the other region shows a write, the CPU time of a job, and the time to fill.
  *
- *   npm run bench:regions -- [--parts latency,jobs,fill] [--seconds n] [--rate n] [--keys n]
+ *   npm run bench:regions -- [--parts latency,jobs,fill] [--seconds n] [--rate n] [--keys n] [--report]
  */
 
 import { copyFileSync } from 'node:fs';
@@ -18,13 +18,15 @@ import { createTempDirectory, RealRedis } from '../spec/support/server-process.t
 import { type JobQueue, openBullMq } from './job-queues.ts';
 import { parsePositive } from './options.ts';
 import { cpuMicros, waitUntilIdle } from './processes.ts';
-import { formatNumber, median, printRow } from './table.ts';
+import { ResultTable, reportOption } from './results.ts';
+import { formatNumber, median } from './table.ts';
 
 const { values } = parseOptions(import.meta.url, {
   parts: { type: 'string', default: 'latency,jobs,fill' },
   seconds: { type: 'string', default: '5' },
   rate: { type: 'string', default: '500' },
   keys: { type: 'string', default: '100000' },
+  ...reportOption,
 });
 const seconds = parsePositive('seconds', values.seconds);
 const rate = parsePositive('rate', values.rate);
@@ -38,7 +40,11 @@ const warmUpCommands = 50_000;
 const syncTimeoutMs = 600_000;
 
 const up = { delayMs: 40 };
-const links = { up, slow: { delayMs: 500, bytesPerSecond: 20_000 }, cut: { isCut: true } };
+const links = {
+  'Link up': up,
+  'Link slow': { delayMs: 500, bytesPerSecond: 20_000 },
+  'Link cut': { isCut: true },
+};
 const script = "return redis.call('SET', KEYS[1], redis.call('GET', KEYS[1]) and 2 or 1)";
 const commands: Record<string, (client: Redis, key: number) => Promise<unknown>> = {
   GET: (client, key) => client.get(`s${key}`),
@@ -86,15 +92,17 @@ async function measureVisibility(from: RingProcess, to: RingProcess): Promise<vo
       if (performance.now() - startMs > 10_000) throw new Error('no arrival');
     delays.push(performance.now() - startMs);
   }
-  const [p50, p99] = [0.5, 0.99].map((share) => formatNumber(quantile(delays, share), 0));
-  console.log(`a write is visible in the other region after ${p50} ms (p50), ${p99} ms (p99)`);
+  const delaysMs = [0.5, 0.99].map((share) => formatNumber(quantile(delays, share), 0));
+  const table = new ResultTable('regions-visibility', ['p50 (ms)', 'p99 (ms)']);
+  table.add(...delaysMs);
+  table.finish(values);
 }
 
 /** Alternates between the rings, so that a noisy moment affects all cases alike. */
 async function latency(regions: RegionProcesses, unlinked: RingProcess): Promise<void> {
   const [first, second] = regions.rings as [RingProcess, RingProcess];
   for (const ring of [unlinked, first]) await warmUp(ring);
-  const cases = [['unlinked', undefined], ...Object.entries(links)] as const;
+  const cases = [['Unlinked ring', undefined], ...Object.entries(links)] as const;
   const results = cases.map((): (readonly number[])[] => []);
   for (let round = 0; round < rounds; round += 1) {
     for (const [at, [, link]] of cases.entries()) {
@@ -104,11 +112,12 @@ async function latency(regions: RegionProcesses, unlinked: RingProcess): Promise
       regions.set(up);
     }
   }
-  printRow(['p99 in ms', ...Object.keys(commands)]);
+  const table = new ResultTable('regions-latency', ['p99 (ms)', ...Object.keys(commands)]);
   for (const [at, [name]] of cases.entries()) {
     const p99Of = (command: number) => median((results[at] ?? []).map((run) => run[command] ?? 0));
-    printRow([name, ...senders.map((_, command) => formatNumber(p99Of(command), 1))]);
+    table.add(name, ...senders.map((_, command) => formatNumber(p99Of(command), 1)));
   }
+  table.finish(values);
   await regions.sync(syncTimeoutMs);
   await measureVisibility(first, second);
 }
@@ -137,12 +146,13 @@ async function jobs(regions: RegionProcesses, unlinked: RingProcess): Promise<vo
       ...(await measureJobs(linked, regions.rings)),
     ]);
   await Promise.all([plain.close(), linked.close()]);
-  printRow(['BullMQ', 'CPU us/job', 'ratio']);
-  for (const [at, name] of ['unlinked', 'own region', 'other region'].entries()) {
+  const table = new ResultTable('regions-jobs', ['BullMQ job', 'CPU (µs)', 'Ratio']);
+  for (const [at, name] of ['Unlinked ring', 'Own region', 'Other region'].entries()) {
     const micros = median(results.map((run) => run[at] ?? 0));
     const ratio = median(results.map((run) => (run[at] ?? 0) / (run[0] ?? 0)));
-    printRow([name, formatNumber(micros, 0), formatNumber(ratio, 2)]);
+    table.add(name, formatNumber(micros, 0), formatNumber(ratio, 2));
   }
+  table.finish(values);
 }
 
 /** Returns the path of a dump with keys of all types. */
@@ -157,15 +167,20 @@ async function createDump(): Promise<string> {
   return join(dir, 'dump.rdb');
 }
 
-async function printDuration(name: string, work: () => Promise<unknown>): Promise<void> {
+async function measureSeconds(work: () => Promise<unknown>): Promise<string> {
   const startMs = performance.now();
   await work();
-  console.log(`${name}: ${formatNumber((performance.now() - startMs) / 1000, 1)} s`);
+  return formatNumber((performance.now() - startMs) / 1000, 1);
 }
 
 /** The second region is either created after the import, or down during it. */
 async function fill(): Promise<void> {
   const dump = await createDump();
+  const table = new ResultTable('regions-fill', [
+    'Second region',
+    'Import (s)',
+    'Start and catch-up (s)',
+  ]);
   for (const isReturning of [false, true]) {
     const regions = new RegionProcesses();
     regions.set(up);
@@ -174,21 +189,23 @@ async function fill(): Promise<void> {
       const absent = isReturning ? await regions.add({ nodes: 3 }) : undefined;
       await absent?.killAll('SIGKILL');
       copyFileSync(dump, join(first.dir, 'dump.rdb'));
-      await printDuration(`import of ${keys} keys`, () => first.client.call('DYN.LOAD'));
+      const importSeconds = await measureSeconds(() => first.client.call('DYN.LOAD'));
       if (absent === undefined) {
-        await printDuration('start and fill of a new region', () => regions.add({ nodes: 3 }));
+        table.add('New', importSeconds, await measureSeconds(() => regions.add({ nodes: 3 })));
         continue;
       }
       // The backlog expires meanwhile, so that only a repair can deliver the keys.
       await delay(backlogLifetimeMs);
-      await printDuration('start and repair of a returning region', async () => {
+      const repairSeconds = await measureSeconds(async () => {
         await absent.restartAllWithoutSeeds();
         await regions.sync(syncTimeoutMs);
       });
+      table.add('Returning', importSeconds, repairSeconds);
     } finally {
       await regions.remove();
     }
   }
+  table.finish(values);
 }
 
 /** Gives `measure` two linked regions and an unlinked ring. */

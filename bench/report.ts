@@ -2,10 +2,7 @@
  * Writes benchmark results to `bench/results/` as Markdown with line charts. Comparisons,
  * per-command results and sustained loads each have one file, which the next run overwrites.
  */
-import { mkdirSync, writeFileSync } from 'node:fs';
-import { availableParallelism, cpus } from 'node:os';
-import { join } from 'node:path';
-import { root } from '../spec/support/root.ts';
+import { renderBarChartSvg } from './bar-chart.ts';
 import { type Chart, type Panel, renderChartSvg } from './chart.ts';
 import {
   type CaseResult,
@@ -20,8 +17,9 @@ import {
 } from './comparison.ts';
 import type { LoadPacing } from './load.ts';
 import type { Measurement } from './meter.ts';
+import { type Picture, writeResults } from './results.ts';
 import { type Timeline, windowSeconds } from './sustained.ts';
-import { formatMarkdownTable, median, type Row } from './table.ts';
+import { median, type Row } from './table.ts';
 import { formatCaseTitle, paceValue } from './workloads.ts';
 
 /** The measurements of one target, in ascending order of x. */
@@ -30,7 +28,6 @@ interface Line {
   readonly points: readonly (readonly [x: number, rounds: readonly Measurement[]])[];
 }
 
-const directory = join(root, 'bench', 'results');
 const paceLabels: Readonly<Record<LoadPacing['kind'], string>> = {
   closed: 'commands in flight per connection (P)',
   open: 'offered load (commands per second)',
@@ -70,12 +67,25 @@ export function reportCommands(
   findings: readonly CaseResult[],
   options: ComparisonOptions,
 ): void {
-  write(
-    name,
-    describeMethod(options),
-    [comparisonHeader(options), ...comparisonRows(findings, options)],
-    [],
-  );
+  const rows = [comparisonHeader(options), ...comparisonRows(findings, options)];
+  const pictures = name === 'core' ? [drawRingCosts(findings)] : [];
+  writeResults(name, rows, { method: describeMethod(options), pictures });
+}
+
+/** Compares the servers that keep three copies, for clients without a pipeline. */
+function drawRingCosts(findings: readonly CaseResult[]): Picture {
+  const labels = new Map([
+    ['ring', 'Three nodes'],
+    ['redis-replicas', 'Redis with two replicas and WAIT'],
+  ]);
+  const bars = findings.flatMap(({ item, name, rounds }) => {
+    const series = labels.get(name);
+    if (series === undefined || paceValue(item.pace) !== 1) return [];
+    const value = median(rounds.map(({ cpuMicros }) => cpuMicros));
+    return [{ group: item.workload.name, series, value }];
+  });
+  const title = 'CPU time per command';
+  return { title, svg: renderBarChartSvg({ title, unit: 'µs', bars }) };
 }
 
 export function reportTimelines(timelines: readonly Timeline[]): void {
@@ -126,19 +136,6 @@ function plottedValue({ read }: Column, rounds: readonly Measurement[]): number 
 }
 
 function write(name: string, method: string, rows: readonly Row[], charts: readonly Chart[]): void {
-  mkdirSync(directory, { recursive: true });
-  const pictures = charts.map((chart) => {
-    const file = `${name}-${chart.title.toLowerCase().replaceAll(/[^a-z0-9]+/g, '-')}.svg`;
-    writeFileSync(join(directory, file), renderChartSvg(chart));
-    return `\n![${chart.title}](${file})\n`;
-  });
-  const machine = `${availableParallelism()} cores (${cpus()[0]?.model ?? 'unknown'})`;
-  const when = new Date().toISOString().slice(0, 10);
-  const text = `# Bench: ${name}
-
-${when}, Node.js ${process.version}, ${machine}, load generator included. ${method}
-[Method and column definitions](../README.md).
-
-${formatMarkdownTable(rows)}${pictures.join('')}`;
-  writeFileSync(join(directory, `${name}.md`), text);
+  const pictures = charts.map((chart) => ({ title: chart.title, svg: renderChartSvg(chart) }));
+  writeResults(name, rows, { method, pictures });
 }

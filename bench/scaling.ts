@@ -1,7 +1,7 @@
 /**
  * Measures how the cost of bulk operations grows with their size:
  *
- *   npm run bench:scaling [-- --nodes 3] [--only pattern] [--runs 5]
+ *   npm run bench:scaling [-- --nodes 3] [--only pattern] [--runs 5] [--report]
  *
  * Each run measures an operation ten times in a row at one size, and once at ten times that size. A
  * single small one would cost no more than the variation of the nodes' idle load.
@@ -13,13 +13,14 @@ import { RingProcess } from '../spec/support/ring-process.ts';
 import { parseOptions } from '../spec/support/script-options.ts';
 import { parsePositive } from './options.ts';
 import { cpuMicros } from './processes.ts';
+import { ResultTable, reportOption } from './results.ts';
 import { type Request, type ScalingCase, scalingCases } from './scaling-cases.ts';
-import { printRow } from './table.ts';
 
 const { values } = parseOptions(import.meta.url, {
   nodes: { type: 'string', default: '3' },
   only: { type: 'string', default: '' },
   runs: { type: 'string', default: '5' },
+  ...reportOption,
 });
 const runsPerCase = parsePositive('runs', values.runs);
 const factor = 10;
@@ -42,9 +43,12 @@ const probes = await Promise.all(ring.nodes.map(({ port }) => RawClient.connect(
 let keysUsed = 0;
 let idleShare = 0;
 try {
-  printRow(['operation', 'size', 'CPU ms', 'at 10x', 'ratio', 'wait ms']);
+  const header = ['Operation', 'Size', 'CPU (ms)', 'At ten times the size', 'Ratio', 'Wait (ms)'];
+  const table = new ResultTable('scaling', header);
   for (const operation of scalingCases)
-    if (new RegExp(values.only, 'i').test(operation.name)) printRow(await compareSizes(operation));
+    if (new RegExp(values.only, 'i').test(operation.name))
+      table.add(...(await compareSizes(operation)));
+  table.finish(values);
 } finally {
   for (const connection of [client, ...probes]) await connection.close();
   await ring.remove();

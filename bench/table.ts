@@ -13,7 +13,11 @@ export function printRow(cells: Row): void {
 
 export function formatMarkdownTable([header = [], ...rows]: readonly Row[]): string {
   const rule = header.map((_, at) => (at < 2 ? '---' : '--:'));
-  return [header, rule, ...rows].map((cells) => `| ${cells.join(' | ')} |\n`).join('');
+  return [header, rule, ...rows].map((cells) => `${formatMarkdownRow(cells)}\n`).join('');
+}
+
+export function formatMarkdownRow(cells: Row): string {
+  return `| ${cells.join(' | ')} |`;
 }
 
 export function formatNumber(value: number, digits: number, prefix = ''): string {
