@@ -83,10 +83,25 @@ export const regionMutants: readonly Mutant[] = [
     "keyTimeOf(key, 'deleted') + 1",
     '1',
   ]),
-  mutant('requeue-after-removal', 'a requeue ignores a later removal of the same member', [
+  mutant('requeue-after-removal', 'a requeue ignores a later write to the same member', [
     popTombstones,
-    'dot.timestamp > timestamp',
-    'dot.timestamp < timestamp',
+    'timestamp > poppedAt',
+    'timestamp < 0',
+  ]),
+  mutant('requeue-repeated', 'a second requeue of a pop overrides a concurrent DEL', [
+    popTombstones,
+    'return poppedAt < linkedSince ||',
+    'return true ||',
+  ]),
+  mutant('requeue-before-link', 'a pop that precedes the link is not requeued', [
+    popTombstones,
+    'return poppedAt < linkedSince ||',
+    'return',
+  ]),
+  mutant('requeue-covered', 'emptying a large collection prevents its requeues', [
+    'replication/transactions/key-time-writes.ts',
+    'return coversPops(staged, next, owners)',
+    'return false',
   ]),
   mutant('requeue-revealed', 'emptying a collection reveals a requeued element', [
     'replication/transactions/emptied-keys.ts',

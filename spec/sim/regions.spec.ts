@@ -288,8 +288,14 @@ describe('linked regions', () => {
 
   describe('when a pop is not acknowledged', () => {
     const requeueMs = 4000;
+    /** Until then, a member may not know that the ring is linked. */
+    const tableSpreadMs = 2000;
     const many = Array.from({ length: 1500 }, (_, at) => `y${at}`).join(' ');
-    beforeEach(() => start([2, 2], { directives: { 'request-timeout-ms': '500' } }));
+    const link = async (sizes: readonly number[]) => {
+      await start(sizes, { directives: { 'request-timeout-ms': '500' } });
+      await wait(tableSpreadMs);
+    };
+    beforeEach(() => link([2, 2]));
 
     /** The other owner never learns that the client has its reply, as if that had been lost. */
     const losePop = async (region: number, command: string) => {
@@ -346,6 +352,24 @@ describe('linked regions', () => {
             await everywhere('EXISTS key', 0);
           }
           await untilEmpty();
+        });
+
+        it(`do not let a second owner requeue the element of a ${type} that the other ${action}`, async () => {
+          await link([3, 1]);
+          await on(b, add);
+          await apart(async () => {
+            await on(b, ...commands);
+            await wait(20);
+            await losePop(a, pop);
+            await wait(500);
+            regions.at(a).crash(2, 'process');
+            await wait(requeueMs);
+            expect(await on(a, read)).to.deep.equal(['x']);
+          });
+          await regions.at(a).startAll();
+          await wait(requeueMs);
+          await endRequeues();
+          await everywhere(read, []);
         });
       }
 
@@ -419,6 +443,43 @@ describe('linked regions', () => {
       });
       await on(b, 'LPOP key 1500');
       await untilEmpty();
+    });
+
+    for (const [form, fill] of [
+      ['in chunks', [`RPUSH source x ${many}`, 'COPY source key']],
+      ['of many rows', [`RPUSH key x ${many}`]],
+    ] as const) {
+      it(`requeue into a list ${form} that was deleted, refilled and emptied`, async () => {
+        await on(a, 'RPUSH key old', 'DEL key', ...fill);
+        await wait(5000);
+        await losePop(a, 'LPOP key');
+        await on(a, 'LTRIM key 1 0');
+        await endRequeues();
+        await regions.sync();
+        await everywhere('LRANGE key 0 -1', ['x']);
+      });
+    }
+
+    it('requeue all elements of one large pop', async () => {
+      await on(a, 'RPUSH key old', 'DEL key', `RPUSH key x ${many}`);
+      await losePop(a, 'LPOP key 2000');
+      await endRequeues();
+      await regions.sync();
+      await everywhere('LLEN key', 1501);
+    });
+
+    it('requeue a pop that precedes the link', async () => {
+      regions = new SimRegions(95, { sizes: [2, 1], directives: { 'request-timeout-ms': '5000' } });
+      await regions.at(a).bootstrap();
+      await on(a, 'RPUSH key x y');
+      await losePop(a, 'LPOP key');
+      await regions.at(b).bootstrap();
+      await regions.untilStreaming();
+      expect(await on(a, 'LRANGE key 0 -1')).to.deep.equal(['y']);
+      await wait(10_000);
+      await endRequeues();
+      await regions.sync();
+      await everywhere('LRANGE key 0 -1', ['x', 'y']);
     });
 
     it('let an earlier SET in the other replace the requeued element', async () => {

@@ -71,6 +71,12 @@ export class RegionState {
     return this.#others.length > 0 || !this.isFilled;
   }
 
+  /** The time by which all members knew of one of the present other regions, if there are any. */
+  get linkedSinceMs(): number | undefined {
+    const [, second] = currentRegions(this.table);
+    return second && second.admittedAtMs + tableSpreadMs;
+  }
+
   get isFilled(): boolean {
     return this.selfId === firstRegionId || this.#ledger.isFilled;
   }

@@ -18,6 +18,8 @@ const reservedActors = {
   deleted: 18,
   /** Sloppy writes to the collection were resolved. */
   resolved: 19,
+  /** One tombstone of the key replaced those of its elements, in a linked ring. */
+  covered: 20,
 } as const;
 export type KeyTime = keyof typeof reservedActors;
 

@@ -148,6 +148,7 @@ function createOwnersView(
     ownActor: () => replica.actors.epoch,
     isLinked,
     ownRegion: () => regions?.ownNumber(),
+    linkedSince: () => regions?.linkedSince() ?? Number.POSITIVE_INFINITY,
     gaplessUpTo: (recordKey) => (mayMissHints(recordKey) ? 0 : (regions?.gaplessUpTo() ?? 0)),
     reconcileAfter: (recordKey, timestamp) => regions?.reconcileAfter(recordKey, timestamp),
     areAllUp: ({ slot }) => countDown(ring.ownersOf(slot)) === 0 && !isLinked(),

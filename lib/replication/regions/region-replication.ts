@@ -116,6 +116,11 @@ export class RegionReplication implements RegionHooks {
     return this.#state.own?.number;
   }
 
+  linkedSince(): Timestamp {
+    const { linkedSinceMs } = this.#state;
+    return linkedSinceMs === undefined ? Number.POSITIVE_INFINITY : timestampFromMs(linkedSinceMs);
+  }
+
   /** A write gets its timestamp before it is acknowledged, which can take two request timeouts. */
   gaplessUpTo(): Timestamp {
     const { deps } = this.#started();

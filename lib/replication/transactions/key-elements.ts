@@ -91,9 +91,9 @@ import type { PackDraft } from './pack-draft.ts';
 import {
   createPopTombstone,
   findPopTombstone,
+  mayRequeueWithoutTombstone,
   type PopTombstone,
   undoPop,
-  wasRemovedAfter,
 } from './pop-tombstones.ts';
 import { dropEmptyWinningCollection } from './reconcile.ts';
 import { overrideSnapshotElement } from './snapshot-overrides.ts';
@@ -732,12 +732,14 @@ export class KeyElements {
   /** Puts back an element that was popped at this time. Returns true if that makes it visible. */
   requeue(name: string, value: string, poppedAt: Timestamp): boolean {
     if (this.has(name)) return false;
-    const region = this.#changes.ringOwners()?.ownRegion();
-    if (region !== undefined && !this.#isExpired()) {
+    const owners = this.#changes.ringOwners();
+    const region = owners?.ownRegion();
+    if (owners !== undefined && region !== undefined && !this.#isExpired()) {
       const staged = this.#open(name);
       const tombstone = findPopTombstone(staged.record, region, this.#meta);
       if (tombstone !== undefined) return this.#undoPop(staged, name, value, tombstone);
-      if (this.#isLinked() && wasRemovedAfter(staged.record, poppedAt, this.#meta)) return false;
+      if (!mayRequeueWithoutTombstone(staged.record, this.#meta, poppedAt, owners.linkedSince()))
+        return false;
     }
     if (keyTimeOf(this.#meta, 'deleted') > poppedAt) return false;
     this.set(name, value);

@@ -64,9 +64,20 @@ export function findPopTombstone(
     .find((one) => one.region === region);
 }
 
-/** True if the element has a tombstone later than `timestamp` that its key does not cover. */
-export function wasRemovedAfter(element: Record, timestamp: Timestamp, key: KeyVersions): boolean {
-  return activeTombstones(element, key).some(({ dot }) => dot.timestamp > timestamp);
+/**
+ * True if a pop whose tombstone is missing must still be requeued. Either it predates the link and has
+ * left none, or the key's tombstone has replaced it. Otherwise, the pop has never been committed or is
+ * already undone, and some other removal hides the element.
+ */
+export function mayRequeueWithoutTombstone(
+  element: Record,
+  key: KeyVersions,
+  poppedAt: Timestamp,
+  linkedSince: Timestamp,
+): boolean {
+  const isHidden = activeTombstones(element, key).length > 0;
+  if (isHidden && element.vv.some(({ timestamp }) => timestamp > poppedAt)) return false;
+  return poppedAt < linkedSince || keyTimeOf(key, 'covered') > keyTimeOf(key, 'deleted');
 }
 
 /**

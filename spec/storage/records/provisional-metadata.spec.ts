@@ -139,9 +139,9 @@ describe('provisional metadata', () => {
   it('is read from a stored record with all key times and an inherited expiry', () => {
     const text = readFileSync(new URL('../../fixtures/key-times-v1', import.meta.url), 'latin1');
     const { record } = decodeRecordRow(Buffer.from(text.trim(), 'hex'));
-    const names = ['superseded', 'ended', 'deleted', 'resolved'] as const;
+    const names = ['superseded', 'ended', 'deleted', 'resolved', 'covered'] as const;
     expect(names.map((name) => keyTimeOf(record, name) - timestampFromMs(startMs))).to.deep.equal([
-      1, 2, 3, 4,
+      1, 2, 3, 4, 5,
     ]);
     expect(record.siblings.map(readMark)).to.deep.equal([
       { isInherited: true, expirySince: 0, expiredAtMs: startMs + 5 },
