@@ -22,8 +22,8 @@ export interface SourceCommand extends LoggedCommand {
 
 export type SourcePart = DumpPart | SourceCommand;
 
-/** Small enough that parsing one piece does not stall other clients. */
-const pieceBytes = 256 * 1024;
+/** A request of another client takes several turns of the event loop, and each turn parses one piece. */
+const pieceBytes = 64 * 1024;
 
 /** With `splitsValues`, a large collection arrives in pieces. */
 export async function* readSource(
