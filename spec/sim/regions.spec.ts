@@ -494,13 +494,19 @@ describe('linked regions', () => {
       await everywhere('GET key', 'value');
     });
 
-    it('do not bring back a member that was added and removed again', async () => {
-      await on(a, 'SADD key x');
-      await losePop(a, 'SPOP key');
-      await on(a, 'SADD key x', 'SREM key x');
-      await endRequeues();
-      await everywhere('EXISTS key', 0);
-    });
+    for (const [history, commands] of [
+      ['', []],
+      [', after a large pop', [`SADD key ${many}`, 'SPOP key 2000']],
+    ] as const) {
+      it(`do not bring back a member that was added and removed again${history}`, async () => {
+        await on(a, ...commands, 'SADD key x');
+        await wait(100);
+        await losePop(a, 'SPOP key');
+        await on(a, 'SADD key x', 'SREM key x');
+        await endRequeues();
+        await everywhere('EXISTS key', 0);
+      });
+    }
   });
 
   describe('when records arrive with gaps', () => {
