@@ -12,6 +12,7 @@ import { migrationTrials } from './migration.ts';
 import { soakTrial } from './months.ts';
 import { partitionTrial } from './partition.ts';
 import { rebuildTrial } from './refill.ts';
+import { regionsTrial } from './regions.ts';
 import { replaceTrial } from './replace.ts';
 import { resizeTrial } from './resize.ts';
 import { steadyStateTrials } from './steady-state.ts';
@@ -30,6 +31,7 @@ export const allTrials: readonly Trial[] = [
     partitionTrial,
     twoOperatorsTrial,
     clusterClientsTrial,
+    regionsTrial,
   ],
   ...[soakTrial, ...steadyStateTrials, ...jobTrials, ...linearizabilityTrials, ...fencingTrials],
   ...[...beyondMemoryTrials, ...largeHashTrials, ...leaderboardTrials, ...migrationTrials],
