@@ -76,7 +76,8 @@ function buildOnce(
   return home;
 }
 
-function bundle(cwd: string): void {
+/** Builds the server in a copy of the source tree. */
+export function bundle(cwd: string): void {
   // The script copies the type declarations, which are slow to generate and not needed here.
   mkdirSync(join(cwd, 'dist'), { recursive: true });
   writeFileSync(join(cwd, 'dist', 'index.d.ts'), '');

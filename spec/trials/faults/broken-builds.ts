@@ -3,12 +3,11 @@
  * with a few edits.
  */
 
-import { execFileSync } from 'node:child_process';
-import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { applyMutant } from '../../sim/apply-mutant.ts';
 import { counterMutants } from '../../sim/counter-mutants.ts';
 import type { Mutant } from '../../sim/mutant-types.ts';
+import { bundle } from '../../support/released-build.ts';
 
 export const brokenBuilds: readonly Mutant[] = [
   {
@@ -88,11 +87,6 @@ export interface BrokenBuild {
 
 export async function createBrokenBuild(name: string): Promise<BrokenBuild> {
   const { directory, remove } = await applyMutant(name, brokenBuilds);
-  const bundle = join(directory, 'scripts', 'bundle.sh');
-  // The script copies the type declarations, which these builds do not need.
-  mkdirSync(join(directory, 'dist'), { recursive: true });
-  writeFileSync(join(directory, 'dist', 'index.d.ts'), '');
-  execFileSync('node', ['scripts/bundle-console.mjs'], { cwd: directory, stdio: 'inherit' });
-  execFileSync('npx', ['--no', '--', 'sh', bundle], { cwd: directory, stdio: 'inherit' });
+  bundle(directory);
   return { entry: join(directory, 'dist', 'main.js'), remove };
 }
