@@ -71,6 +71,17 @@ describe('large collections', () => {
         LLEN m
         SELECT 2
         ZCARD c`,
+      'combining overlapping sets that are computed in slices': raw`
+        EVAL "for i = 1, 12000 do redis.call('zadd', KEYS[1], i * 7919 % 12000, 'm' .. i) end" 1 a
+        EVAL "for i = 6001, 19000 do redis.call('zadd', KEYS[1], i % 97 - 0.5, 'm' .. i) end" 1 b
+        ${sadd} s
+        ZUNIONSTORE c 4 a b s a WEIGHTS 1 -3 0.1 2
+        ZRANGE c 0 -1 WITHSCORES
+        ZUNIONSTORE c 2 c b AGGREGATE MAX
+        ZRANGE c 0 -1 WITHSCORES
+        ZMSCORE c m1 m7000 m19000
+        SUNIONSTORE t s s s s s s s
+        SINTERCARD 2 s t`,
       'copying a set repeatedly in one script': raw`
         ${sadd} a
         EVAL "for i = 1, 5 do redis.call('sadd', KEYS[1], i) redis.call('copy', KEYS[1], KEYS[2], 'replace') end" 2 a b

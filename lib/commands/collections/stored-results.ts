@@ -4,6 +4,7 @@
  * unchanged. Otherwise it is computed in memory, which blocks other clients.
  */
 import { notLoaded } from '../../base/errors.ts';
+import { BulkInsert, type CombineValues } from '../../model/collections/bulk-insert.ts';
 import { Elements } from '../../model/collections/elements.ts';
 import { encodeChunks } from '../../model/collections/elements-copy.ts';
 import { KeyElements } from '../../replication/transactions/key-elements.ts';
@@ -27,7 +28,7 @@ import {
   storeSnapshotChunks,
 } from './snapshot-writes.ts';
 
-export type ResultSink = Pick<Elements, 'get' | 'put'>;
+export type ResultSink = Pick<BulkInsert, 'add'>;
 
 export interface ComputedResult {
   readonly kind: 'set' | 'sortedSet';
@@ -35,6 +36,8 @@ export interface ComputedResult {
   readonly sources: readonly SetView[];
   /** The number of source elements that `compute` visits. */
   readonly cost: number;
+  /** Needed if `compute` can add a name again with another value. */
+  readonly combine?: CombineValues | undefined;
   /** Adds the result to `into`, and yields for each source element. */
   compute(into: ResultSink): Iterable<void>;
 }
@@ -55,10 +58,14 @@ export function storeResult(call: CommandContext, key: Buffer, result: ComputedR
 /** Throws as soon as the result exceeds the limit. */
 export function computeInMemory(
   call: CommandContext,
-  { compute }: Pick<ComputedResult, 'compute'>,
+  { combine, compute }: Pick<ComputedResult, 'combine' | 'compute'>,
 ): Pairs {
   const into = new Elements();
-  for (const _ of compute(into)) {
+  const add = (name: string, value: string): void => {
+    const earlier = combine && into.get(name);
+    into.put(name, combine && earlier !== undefined ? combine(earlier, value) : value);
+  };
+  for (const _ of compute({ add })) {
     call.deps.health.heartbeat();
     checkCopyLimit(into.size, maxChunkedElements);
   }
@@ -103,7 +110,7 @@ function startAttempt(
   call: CommandContext,
   key: Buffer,
   sources: readonly KeyElements[],
-  { compute, kind }: ComputedResult,
+  { combine, compute, kind }: ComputedResult,
 ): Promise<Attempt | undefined> {
   const txn = currentTransaction(call);
   const { db } = call.session;
@@ -119,12 +126,14 @@ function startAttempt(
   const watches = sources.map((source) => source.watch(changed));
   let isComplete = false;
   function* steps(): Generator<void> {
-    const computing = compute(destination.into)[Symbol.iterator]();
+    const bulk = new BulkInsert(destination.into, combine);
+    const computing = compute(bulk)[Symbol.iterator]();
     while (changed.size === 0 && !isComplete) {
       for (let count = 0; count < elementsPerStep && !isComplete; count += 1)
         isComplete = computing.next().done === true;
       destination.attach();
       yield;
+      if (isComplete || bulk.isFull) yield* bulk.flush();
     }
     if (isComplete && shouldUseSnapshot(call, destination.into.size))
       yield* encodeChunks(destination);

@@ -62,7 +62,7 @@ function storeHandler(algebra: SetOperation): Handler {
     sources,
     cost: costOf(algebra, sources),
     *compute(into) {
-      for (const member of operation(sources)) yield member && into.put(member.name, '');
+      for (const member of operation(sources)) yield member && into.add(member.name, '');
     },
   });
   return atomicOnKeys(

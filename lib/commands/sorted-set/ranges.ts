@@ -129,7 +129,7 @@ function rangeToStore(call: CommandContext, key: Buffer, args: readonly Buffer[]
     cost: to - from,
     *compute(into) {
       for (const { name, value } of members.ranked('value').range(from, to, query.isReverse))
-        yield into.put(name, value);
+        yield into.add(name, value);
     },
   };
 }

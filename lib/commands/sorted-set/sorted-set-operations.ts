@@ -50,10 +50,9 @@ const aggregates: ReadonlyMap<string, Aggregate> = new Map([
   ['max', (a, b) => (b > a ? b : a)],
 ]);
 
-/** The scores of the result so far. */
+/** Receives the result. A union adds a member once for each source, and the receiver aggregates. */
 interface Scores {
-  get(name: string): number | undefined;
-  set(name: string, score: number): void;
+  add(name: string, score: number): void;
 }
 
 /** Adds the result to `scores`, and yields for each member that it visits. */
@@ -69,14 +68,9 @@ const operations: { readonly [name in SetOperation]: Operation } = {
   diff: difference,
 };
 
-function* union(scores: Scores, sources: readonly Source[], aggregate: Aggregate): Iterable<void> {
-  for (const [at, { members, weight }] of smallestFirst(sources).entries()) {
-    for (const { name, value } of members) {
-      const score = weighted(value, weight);
-      const before = at === 0 ? undefined : scores.get(name);
-      yield scores.set(name, before === undefined ? score : aggregate(before, score));
-    }
-  }
+function* union(scores: Scores, sources: readonly Source[]): Iterable<void> {
+  for (const { members, weight } of smallestFirst(sources))
+    for (const { name, value } of members) yield scores.add(name, weighted(value, weight));
 }
 
 function* intersection(
@@ -91,12 +85,12 @@ function* intersection(
       weighted(value, smallest?.weight ?? 1),
     );
   for (const member of setIntersection(sources.map(({ members }) => members)))
-    yield member && scores.set(member.name, scoreOf(member));
+    yield member && scores.add(member.name, scoreOf(member));
 }
 
 function* difference(scores: Scores, sources: readonly Source[]): Iterable<void> {
   for (const member of differenceOfSets(sources.map(({ members }) => members)))
-    yield member && scores.set(member.name, weighted(member.value, 1));
+    yield member && scores.add(member.name, weighted(member.value, 1));
 }
 
 /**
@@ -160,6 +154,7 @@ interface Result extends SortedSetMember {
 
 interface Combination {
   run(scores: Scores): Iterable<void>;
+  readonly aggregate: Aggregate;
   readonly withScores: boolean;
 }
 
@@ -189,15 +184,18 @@ function parseCombination(
   }
   const weightedSources = sources.map((members, at) => ({ members, weight: weights[at] ?? 1 }));
   const run = (scores: Scores) => operations[name](scores, weightedSources, aggregate as Aggregate);
-  return { run, withScores };
+  return { run, aggregate: aggregate as Aggregate, withScores };
 }
 
-function collectResults(call: CommandContext, { run }: Combination): readonly Result[] {
+function collectResults(call: CommandContext, { aggregate, run }: Combination): readonly Result[] {
   const results = new Map<string, Result>();
   const scores: Scores = {
-    get: (name) => results.get(toHashableString(name))?.score,
-    set: (name, score) =>
-      results.set(toHashableString(name), { name, value: encodeScore(score), score }),
+    add(name, added) {
+      const id = toHashableString(name);
+      const before = results.get(id);
+      const score = before === undefined ? added : aggregate(before.score, added);
+      results.set(id, { name, value: encodeScore(score), score });
+    },
   };
   for (const _ of run(scores)) call.deps.health.heartbeat();
   return [...results.values()];
@@ -237,20 +235,16 @@ export function createZsetStoreHandler(name: SetOperation): Handler {
     ...keysAfterNumkeys(args, 2),
   ];
   const resultOf = (sources: readonly SetView[], args: readonly Buffer[]): ComputedResult => {
-    const { run } = parseCombination(sources, args, 2, name);
+    const { aggregate, run } = parseCombination(sources, args, 2, name);
+    const combine = (earlier: string, later: string): string =>
+      encodeScore(aggregate(decodeScore(earlier), decodeScore(later)));
     return {
       kind: 'sortedSet',
       event: sortedSetEvent(`z${name}store`),
       sources,
       cost: costOf(name, sources),
-      compute: (into) =>
-        run({
-          get: (member) => {
-            const value = into.get(member);
-            return value === undefined ? undefined : decodeScore(value);
-          },
-          set: (member, score) => into.put(member, encodeScore(score)),
-        }),
+      combine: name === 'union' ? combine : undefined,
+      compute: (into) => run({ add: (member, score) => into.add(member, encodeScore(score)) }),
     };
   };
   return atomicOnKeys(

@@ -3,30 +3,38 @@
  * cache, each insert in arbitrary order would read and write a page of each tree. The elements are
  * therefore buffered outside the heap, and inserted into one tree after the other, in its order.
  *
- *   buffered entry = name length u32 | value length u32 | name | value
+ *   buffered entry = name length u32 | value length u32 | is superseded u8 | name | value
  */
 
+import { assert } from '../../base/assert.ts';
 import { emptyBytes, readLatin1, readU32, writeLatin1 } from '../../base/bytes.ts';
 import type { Elements } from './elements.ts';
 import type { PagedStore } from './paged-store.ts';
 import { type SortEntries, sortEntries } from './pages/entry-sort.ts';
 import type { TreeFormat } from './pages/page.ts';
 
-const headerBytes = 8;
+const supersededOffset = 8;
+const headerBytes = 9;
 /** Sorting needs two arrays of prefixes and two of offsets. */
 const sortBytesPerEntry = 24;
 const elementsPerStep = 500;
 
+/** Merges the values of a name that is added again. The result must be as long as `later`. */
+export type CombineValues = (earlier: string, later: string) => string;
+
 export class BulkInsert {
-  /** True if a name has been added twice. The later value wins. Complete only after `flush`. */
+  /** True if a name has been added twice. Complete only after `flush`. */
   hasDuplicates = false;
   readonly #into: Elements;
+  readonly #combine: CombineValues | undefined;
   #buffer: Buffer = emptyBytes;
   #length = 0;
   #count = 0;
 
-  constructor(into: Elements) {
+  /** Without `combine`, the later value wins. */
+  constructor(into: Elements, combine?: CombineValues) {
     this.#into = into;
+    this.#combine = combine;
   }
 
   /** The memory that `flush` needs. Zero if all elements are in the collection. */
@@ -43,13 +51,18 @@ export class BulkInsert {
     const { paged, size } = into;
     // A small collection keeps the order of insertion, and names that are sorted arrive sorted.
     if (paged === undefined || paged.layout.primaryOrder === 'name') {
-      into.put(name, value);
+      const earlier = this.#combine && into.get(name);
+      into.put(name, this.#merge(earlier, value));
       this.hasDuplicates ||= into.size === size;
       if (into.paged?.layout.primaryOrder === 'hash') this.#takeBack();
       return;
     }
     paged.pager.wasUsed = true;
     this.#append(name, value);
+  }
+
+  #merge(earlier: string | undefined, later: string): string {
+    return earlier === undefined ? later : (this.#combine?.(earlier, later) ?? later);
   }
 
   /** Only inserts at the end of a tree leave full pages behind, so the trees start empty. */
@@ -66,6 +79,7 @@ export class BulkInsert {
     const buffer = this.#buffer;
     buffer.writeUInt32BE(name.length, at);
     buffer.writeUInt32BE(value.length, at + 4);
+    buffer[at + supersededOffset] = 0;
     this.#length = writeLatin1(buffer, writeLatin1(buffer, at + headerBytes, name), value);
     this.#count += 1;
   }
@@ -82,40 +96,53 @@ export class BulkInsert {
   *flush(): Generator<void> {
     const { paged } = this.#into;
     if (paged === undefined || this.#count === 0) return;
-    const replaced = new Set<string>();
-    yield* this.#inOrder(
-      paged.primary.format,
-      (value) => value,
-      (name, value) => {
-        if (paged.putPrimary(name, value)) replaced.add(name);
-      },
-    );
-    this.hasDuplicates ||= replaced.size > 0;
-    yield* this.#inOrder(paged.byValue.format, paged.layout.sortKeyOf, (name, value) =>
-      putByValue(paged, name, value, replaced),
-    );
+    yield* this.#fillPrimary(paged);
+    yield* this.#fillByValue(paged);
     this.#buffer = emptyBytes;
     this.#length = 0;
     this.#count = 0;
   }
 
-  /** Passes each element that has a sort key to `insert`, in the order of `format`. */
-  *#inOrder(
+  /** The entries of one name are adjacent in this order. The last one receives its final value. */
+  *#fillPrimary(paged: PagedStore): Generator<void> {
+    const buffer = this.#buffer;
+    const offsets = yield* this.#sort(paged.primary.format, (value) => value);
+    const needsStored = this.#combine !== undefined && this.#into.size > 0;
+    let earlier: string | undefined;
+    for (let index = 0; index < offsets.length; index += 1) {
+      const [at, next] = [offsets[index] as number, offsets[index + 1]];
+      const [name, added] = [nameAt(buffer, at), valueAt(buffer, at)];
+      const value = this.#merge(earlier ?? (needsStored ? paged.get(name) : undefined), added);
+      const isSuperseded = next !== undefined && compareNames(buffer, at, next) === 0;
+      earlier = isSuperseded ? value : undefined;
+      if (isSuperseded) buffer[at + supersededOffset] = 1;
+      else if (value !== added) replaceValue(buffer, at, value);
+      if (isSuperseded || paged.putPrimary(name, value)) this.hasDuplicates = true;
+      if ((index + 1) % elementsPerStep === 0) yield;
+    }
+  }
+
+  *#fillByValue({ byValue, layout }: PagedStore): Generator<void> {
+    const buffer = this.#buffer;
+    const offsets = yield* this.#sort(byValue.format, layout.sortKeyOf);
+    for (let first = 0; first < offsets.length; first += elementsPerStep) {
+      for (const at of offsets.subarray(first, first + elementsPerStep))
+        byValue.put(nameAt(buffer, at), layout.sortKeyOf(valueAt(buffer, at)) as string);
+      yield;
+    }
+  }
+
+  /** Returns the offsets of the current entries that have a sort key, in the order of `format`. */
+  *#sort(
     format: TreeFormat,
     sortKeyOf: (value: string) => string | undefined,
-    insert: (name: string, value: string) => void,
-  ): Generator<void> {
+  ): Generator<void, Uint32Array> {
     const buffer = this.#buffer;
     const entries = yield* this.#entries(format, sortKeyOf);
-    const offsets = yield* sortEntries(entries, (one, other) => {
+    return yield* sortEntries(entries, (one, other) => {
       const order = format.comparesValues ? compareValues(buffer, one, other) : 0;
       return order || compareNames(buffer, one, other);
     });
-    for (let first = 0; first < offsets.length; first += elementsPerStep) {
-      for (const at of offsets.subarray(first, first + elementsPerStep))
-        insert(nameAt(buffer, at), valueAt(buffer, at));
-      yield;
-    }
   }
 
   *#entries(
@@ -128,7 +155,7 @@ export class BulkInsert {
     let count = 0;
     for (let at = 0, seen = 1; at < this.#length; at = endOf(buffer, at), seen += 1) {
       const sortKey = sortKeyOf(valueAt(buffer, at));
-      if (sortKey !== undefined) {
+      if (sortKey !== undefined && buffer[at + supersededOffset] === 0) {
         prefixes[count] = format.prefixOf(format.comparesValues ? '' : nameAt(buffer, at), sortKey);
         offsets[count] = at;
         count += 1;
@@ -139,9 +166,9 @@ export class BulkInsert {
   }
 }
 
-function putByValue(paged: PagedStore, name: string, value: string, replaced: Set<string>): void {
-  if (replaced.size > 0 && replaced.has(name) && paged.get(name) !== value) return;
-  paged.byValue.put(name, paged.layout.sortKeyOf(value) as string);
+function replaceValue(buffer: Buffer, at: number, value: string): void {
+  assert(value.length === readU32(buffer, at + 4), 'a combined value must keep its length');
+  writeLatin1(buffer, valueStart(buffer, at), value);
 }
 
 function valueStart(buffer: Buffer, at: number): number {

@@ -70,6 +70,28 @@ describe('BulkInsert', () => {
     );
   });
 
+  it('combines the values of a name in the order of their addition', async () => {
+    const pair = fc.tuple(fc.nat(40).map(String), fc.integer({ min: 100, max: 999 }).map(String));
+    // This is neither commutative nor associative.
+    const combine = (earlier: string, later: string) => `${100 + ((7 * +earlier + +later) % 900)}`;
+    await fc.assert(
+      fc.property(fc.array(pair, { maxLength: 200, size: 'max' }), fc.nat(), (pairs, seed) => {
+        const limits = tinyIndexLimits(new SeededRandom(seed));
+        const create = () => new Elements({ primaryOrder: 'hash', sortKeyOf }, seed, limits);
+        const [single, loaded] = [create(), create()];
+        const bulk = new BulkInsert(loaded, combine);
+        for (const [name, value] of pairs) {
+          const earlier = single.get(name);
+          single.put(name, earlier === undefined ? value : combine(earlier, value));
+          bulk.add(name, value);
+          if (bulk.isFull) finish(bulk.flush());
+        }
+        finish(bulk.flush());
+        expect(contents(loaded)).to.deep.equal(contents(single));
+      }),
+    );
+  });
+
   it('fills the pages of both trees, even if all values are equal', () => {
     const elements = new Elements({ primaryOrder: 'hash', sortKeyOf });
     const bulk = new BulkInsert(elements);
