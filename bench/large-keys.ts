@@ -103,15 +103,20 @@ function peakResidentMb(pid: number): number {
   return Math.round(Number(/VmHWM:\s*(\d+)/.exec(status)?.[1]) / 1024);
 }
 
-async function load(ring: RingProcess, table: ResultTable): Promise<void> {
+/** Puts a dump with one sorted set into the directory of the first node. */
+async function placeDump(ring: RingProcess, count: number): Promise<void> {
   const dir = createTempDirectory();
   const server = await RealRedis.start('--dir', dir);
   const source = new Redis(server.port, '127.0.0.1');
-  await fillSortedSet(source, members);
+  await fillSortedSet(source, count);
   await source.save();
   source.disconnect();
   await server.remove();
   copyFileSync(join(dir, 'dump.rdb'), join(ring.node(0).dir, 'dump.rdb'));
+}
+
+async function load(ring: RingProcess, table: ResultTable): Promise<void> {
+  await placeDump(ring, members);
   table.add(
     `\`DYN.LOAD\` of ${members.toLocaleString('en')} members`,
     ...(await probe(ring, ['DYN.LOAD'])),
@@ -148,11 +153,11 @@ async function probeEach(
 }
 
 async function copies(ring: RingProcess, table: ResultTable): Promise<void> {
-  const { client } = ring.node(0);
-  await fillSortedSet(client, copiedElements);
+  await placeDump(ring, copiedElements);
+  await ring.node(0).client.call('DYN.LOAD');
   await probeEach(ring, table, {
     '`RENAME` of a million members': ['RENAME', 'board', '{board}1'],
-    '`ZUNIONSTORE` of a million': ['ZUNIONSTORE', '{board}2', 1, '{board}1'],
+    '`ZUNIONSTORE` of it with itself': ['ZUNIONSTORE', '{board}2', 2, '{board}1', '{board}1'],
     '`RESTORE` of a million': ['RESTORE', '{board}3', 0, await dumpSortedSet()],
     '`SORT ... STORE` of a million': ['SORT', '{board}1', 'ALPHA', 'STORE', '{board}4'],
   });

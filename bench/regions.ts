@@ -107,6 +107,8 @@ async function latency(regions: RegionProcesses, unlinked: RingProcess): Promise
   for (let round = 0; round < rounds; round += 1) {
     for (const [at, [, link]] of cases.entries()) {
       await regions.sync(syncTimeoutMs);
+      // The repair after a slow or cut link would otherwise delay the next case.
+      await waitUntilIdle(pidsOf(unlinked, ...regions.rings));
       regions.set(link ?? up);
       results[at]?.push(await measureP99(link === undefined ? unlinked : first));
       regions.set(up);

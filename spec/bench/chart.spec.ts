@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import * as fc from 'fast-check';
+import { renderBarChartSvg } from '../../bench/bar-chart.ts';
 import { axisTicks, type Chart, renderChartSvg } from '../../bench/chart.ts';
 
 /** A lower bound on the rendered width of a character. */
@@ -88,5 +89,25 @@ describe('benchmark charts', () => {
     const [, path = ''] =
       /class="line" .*d="(.*)"/.exec(renderChartSvg({ title: '', x: { label: '' }, panels })) ?? [];
     expect(path.replaceAll(/[\d. ]+/g, '')).to.equal('MLLML');
+  });
+
+  it('draws bars in proportion to their values, and escapes their labels', () => {
+    const svg = renderBarChartSvg({
+      title: 'title',
+      unit: 'ms',
+      bars: [
+        { group: '<a>', series: 'one', value: 10 },
+        { group: 'b', series: 'one', value: 40 },
+        { group: '<a>', series: 'two', value: 20 },
+      ],
+    });
+    const widths = [...svg.matchAll(/width="([\d.]+)" height="14"/g)].map(([, px]) => Number(px));
+    expect(widths.map((px) => (px / Math.max(...widths)).toFixed(2))).to.deep.equal([
+      '0.25',
+      '0.50',
+      '1.00',
+    ]);
+    expect(labelBoxes(svg).map(({ content }) => content)).to.include.members(['10 ms', '40 ms']);
+    expect(svg).not.to.include('<a>');
   });
 });

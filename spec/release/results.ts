@@ -11,7 +11,7 @@ export interface Group {
 export interface Part {
   readonly id: string;
   readonly group: Group;
-  /** The arguments of `node`, after those that load TypeScript. */
+  /** The arguments of `node`. */
   readonly args: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
   /** Lists the prerequisites that this machine lacks. */
