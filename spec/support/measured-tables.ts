@@ -58,39 +58,65 @@ export function monthsSection(): string {
   ]);
 }
 
-const workloads = [
-  ['SET 100 B P=1', 'SET'],
-  ['SET 100 B P=16', 'SET, pipeline of 16'],
-  ['GET 100 B P=1', 'GET'],
-  ['GET 100 B P=16', 'GET, pipeline of 16'],
-] as const;
-const servers = [
-  ['node', 'One node'],
-  ['ring', 'Three nodes'],
-  ['redis', 'Redis'],
-  ['redis-aof', 'Redis, `appendonly yes`'],
-] as const;
+/** Returns the whole table of a report. */
+export function resultSection(name: string): string {
+  const { titles, rows } = readReport(`${name}.md`);
+  return formatTable(titles, rows);
+}
 
-/** Returns one cell of the report that `npm run bench -- --report` writes. */
-function readMeasurement(workload: string, server: string, column: string): string {
-  const { titles, rows } = readReport('comparison.md');
-  const row = rows.find((cells) => cells[0] === workload && cells[1] === server);
+/** Returns the cell of a report in the first row that starts with the cells of `key`. */
+function readCell(name: string, key: readonly string[], column: string): string {
+  const { titles, rows } = readReport(name);
+  const row = rows.find((cells) => key.every((text, at) => cells[at] === text));
   const cell = row?.[titles.indexOf(column)];
-  if (cell === undefined) {
-    throw new Error(`comparison.md has no ${column} for ${workload} on ${server}`);
-  }
+  if (cell === undefined) throw new Error(`${name} has no ${column} for ${key.join(', ')}`);
   return cell;
 }
 
-export function speedSection(): string {
-  const columns = ['ops/s', 'x ops/s', 'p50 ms', 'p99 ms'];
+/** Lists the workloads of a report whose cases are named like `SET P=16`. */
+function listWorkloads(name: string): readonly string[] {
+  return [...new Set(readReport(name).rows.map(([title = '']) => title.replace(/ P=\d+$/, '')))];
+}
+
+const servers = [
+  ['redis-aof', 'Redis'],
+  ['kvrocks', 'Kvrocks'],
+  ['node', 'One node'],
+  ['redis-replicas', 'Redis with replicas'],
+  ['ring', 'Three nodes'],
+] as const;
+
+/** CPU time per command without and with a pipeline, from `npm run bench -- --core --report`. */
+export function costSection(): string {
+  const format = (micros: number): string => micros.toFixed(micros < 9.95 ? 1 : 0);
+  const costOf = (workload: string, server: string): string =>
+    [1, 16]
+      .map((depth) => readCell('core.md', [`${workload} P=${depth}`, server], 'CPU us/op'))
+      .map((cell) => format(Number(cell)))
+      .join(' / ');
   return formatTable(
-    ['Workload', 'Server', 'Requests/s', 'Ratio to Redis', 'p50 (ms)', 'p99 (ms)'],
-    workloads.flatMap(([workload, workloadTitle]) =>
-      servers.map(([server, serverTitle]) => [
-        workloadTitle,
-        serverTitle,
-        ...columns.map((column) => readMeasurement(workload, server, column)),
+    ['Workload', ...servers.map(([, title]) => title)],
+    listWorkloads('core.md').map((name) => [
+      name,
+      ...servers.map(([server]) => costOf(name, server)),
+    ]),
+  );
+}
+
+/** Throughput and latency of SET and GET, from the same report. */
+export function speedSection(): string {
+  const speedOf = (title: string, server: string): string => {
+    const [rate, p99] = ['ops/s', 'p99 ms'].map((column) =>
+      Number(readCell('core.md', [title, server], column)),
+    );
+    return `${rate?.toLocaleString('en', { maximumSignificantDigits: 2 })} (${p99?.toFixed(1)} ms)`;
+  };
+  return formatTable(
+    ['Workload', ...servers.map(([, title]) => title)],
+    ['SET', 'GET'].flatMap((name) =>
+      [1, 16].map((depth) => [
+        depth === 1 ? name : `${name}, pipeline of ${depth}`,
+        ...servers.map(([server]) => speedOf(`${name} P=${depth}`, server)),
       ]),
     ),
   );
@@ -98,26 +124,30 @@ export function speedSection(): string {
 
 /** Single-node throughput relative to Redis, from `npm run bench -- --commands --report`. */
 export function commandSpeedSection(): string {
-  const { titles, rows } = readReport('commands.md');
-  const ratioOf = (title: string): string => {
-    const row = rows.find((cells) => cells[0] === title && cells[1] === 'node');
-    return row?.[titles.indexOf('x ops/s')] ?? '';
-  };
-  const names = new Set(rows.map(([name = '']) => name.replace(/ P=\d+$/, '')));
-  // SET is only a baseline for the ring results. `speedSection` reports it for a single node.
-  names.delete('SET');
+  const ratioOf = (title: string): string => readCell('commands.md', [title, 'node'], 'x ops/s');
   return formatTable(
     ['Workload', 'No pipelining', 'Pipeline of 16'],
-    [...names].map((name) => [name, ratioOf(`${name} P=1`), ratioOf(`${name} P=16`)]),
+    listWorkloads('commands.md').map((name) => [
+      name,
+      ratioOf(`${name} P=1`),
+      ratioOf(`${name} P=16`),
+    ]),
   );
 }
 
 export function headlineSection(): string {
-  const faults = readReport('faults.md').lines.at(-1) ?? '';
-  const percent = (command: string, server: string): string =>
-    `${Math.round(100 * Number(readMeasurement(`${command} 100 B P=1`, server, 'x ops/s')))}%`;
+  const ratioOf = (title: string): number =>
+    Math.round(Number(readCell('core.md', [title, 'ring'], 'x CPU')));
+  const worstRatio = Math.max(
+    ...listWorkloads('core.md').flatMap((name) => [`${name} P=1`, `${name} P=16`].map(ratioOf)),
+  );
+  const jobMs = (label: string): string =>
+    (Number(readCell('jobs.md', ['BullMQ', label], 'CPU per job (µs)')) / 1000).toFixed(1);
+  const failover = (rate: string, fault: string): string =>
+    readCell('failover.md', ['default', rate], fault);
   return [
-    `- **Fault tests** subject five server processes to crashes, network partitions, power loss, disk corruption and clock skew. [Results](docs/internals/testing.md) of ${faults}.`,
-    `- **Throughput** of one node, without pipelining, is ${percent('SET', 'node')} of non-persistent Redis for \`SET\` and ${percent('GET', 'node')} for \`GET\`. Three nodes that share the same two cores reach ${percent('SET', 'ring')} and ${percent('GET', 'ring')} ([benchmarks](docs/reference/benchmarks.md)).`,
+    `- **CPU.** Three nodes use ${ratioOf('SET P=1')} times the CPU time of Redis with two replicas and \`WAIT\` for a \`SET\`, ${ratioOf('GET P=1')} times for a \`GET\`, and up to ${worstRatio} times for other common or pipelined commands. A BullMQ job takes ${jobMs('3 nodes')} ms instead of ${jobMs('Redis, 2 replicas')} ms.`,
+    `- **Failover.** When a node hangs, p99.9 latency is ${failover('200', 'paused')} at 200 requests per second, and ${failover('2000', 'paused')} at 2,000.`,
+    `- **Fault tests** subject five processes to crashes, network partitions, power loss, disk corruption and clock skew. [Results](docs/internals/testing.md#results) of ${readReport('faults.md').lines.at(-1)}.`,
   ].join('\n');
 }

@@ -8,9 +8,11 @@ import { directiveTitles, withSizeUnits } from '../../lib/server/config/help.ts'
 import { unsupportedDirectives } from '../../lib/server/config/redis-directives.ts';
 import {
   commandSpeedSection,
+  costSection,
   faultSection,
   headlineSection,
   monthsSection,
+  resultSection,
   speedSection,
 } from './measured-tables.ts';
 import { metricsSection } from './metrics-reference.ts';
@@ -107,6 +109,27 @@ interface Section {
   readonly generate: () => string;
 }
 
+const benchmarkPage = 'docs/reference/benchmarks.md';
+/** The reports in bench/results whose whole table appears on that page. */
+const quotedResults = [
+  'jobs',
+  'failover',
+  'regions-latency',
+  'regions-visibility',
+  'regions-jobs',
+  'regions-fill',
+  'large-keys-load',
+  'large-keys-removals',
+  'large-keys-copies',
+  'large-keys-strings',
+  'large-keys-bits',
+  'scaling',
+  'import',
+  'eviction-size',
+  'eviction-hits',
+  'membership',
+];
+
 export const sections: readonly Section[] = [
   { name: 'errors', page: 'docs/reference/errors.md', generate: errorSection },
   { name: 'commands', page: 'docs/reference/commands.md', generate: commandSection },
@@ -120,8 +143,14 @@ export const sections: readonly Section[] = [
   { name: 'metrics', page: 'docs/reference/metrics.md', generate: metricsSection },
   { name: 'faults', page: 'docs/internals/testing.md', generate: faultSection },
   { name: 'months', page: 'docs/internals/testing.md', generate: monthsSection },
-  { name: 'speed', page: 'docs/reference/benchmarks.md', generate: speedSection },
-  { name: 'command-speed', page: 'docs/reference/benchmarks.md', generate: commandSpeedSection },
+  { name: 'cost', page: benchmarkPage, generate: costSection },
+  { name: 'speed', page: benchmarkPage, generate: speedSection },
+  { name: 'command-speed', page: benchmarkPage, generate: commandSpeedSection },
+  ...quotedResults.map((name) => ({
+    name,
+    page: benchmarkPage,
+    generate: () => resultSection(name),
+  })),
   { name: 'headline', page: 'README.md', generate: headlineSection },
 ];
 
