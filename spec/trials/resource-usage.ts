@@ -25,8 +25,7 @@ const metrics = {
   records: info('records', 1000),
   tombstones: info('tombstones', 1000),
   hints: info('hints_pending', 100),
-  // A node prunes nothing from a vector of up to ten actors (prune-candidates.ts).
-  actors: { slack: 10, of: actorsOf },
+  actors: { slack: 3, of: actorsOf },
 } satisfies Readonly<Record<string, Metric>>;
 
 type Title = keyof typeof metrics;
