@@ -71,7 +71,7 @@ export class RegionState {
     return this.#others.length > 0 || !this.isFilled;
   }
 
-  /** The time by which all members knew of one of the present other regions, if there are any. */
+  /** When all members are assumed to have learned that the ring is linked. Undefined if it is not. */
   get linkedSinceMs(): number | undefined {
     const [, second] = currentRegions(this.table);
     return second && second.admittedAtMs + tableSpreadMs;

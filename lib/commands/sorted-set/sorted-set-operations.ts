@@ -50,7 +50,7 @@ const aggregates: ReadonlyMap<string, Aggregate> = new Map([
   ['max', (a, b) => (b > a ? b : a)],
 ]);
 
-/** Receives the result. A union adds a member once for each source, and the receiver aggregates. */
+/** Collects result members. A union can add a member repeatedly, so `add` must aggregate its scores. */
 interface Scores {
   add(name: string, score: number): void;
 }

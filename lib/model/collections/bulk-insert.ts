@@ -19,11 +19,11 @@ const headerBytes = 9;
 const sortBytesPerEntry = 24;
 const elementsPerStep = 500;
 
-/** Merges the values of a name that is added again. The result must be as long as `later`. */
+/** Merges two values of one name. The result overwrites `later` in place, so their lengths must match. */
 export type CombineValues = (earlier: string, later: string) => string;
 
 export class BulkInsert {
-  /** True if a name has been added twice. Complete only after `flush`. */
+  /** True if a name has been added twice. Buffered duplicates are detected only by `flush`. */
   hasDuplicates = false;
   readonly #into: Elements;
   readonly #combine: CombineValues | undefined;
@@ -31,7 +31,7 @@ export class BulkInsert {
   #length = 0;
   #count = 0;
 
-  /** Without `combine`, the later value wins. */
+  /** If `combine` is omitted, a duplicate name keeps the value that was added last. */
   constructor(into: Elements, combine?: CombineValues) {
     this.#into = into;
     this.#combine = combine;
@@ -132,7 +132,7 @@ export class BulkInsert {
     }
   }
 
-  /** Returns the offsets of the current entries that have a sort key, in the order of `format`. */
+  /** Returns entry offsets in tree order, omitting superseded entries and those without a sort key. */
   *#sort(
     format: TreeFormat,
     sortKeyOf: (value: string) => string | undefined,

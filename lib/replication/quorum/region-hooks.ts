@@ -9,7 +9,7 @@ export interface RegionHooks {
   isLinked(): boolean;
   /** This region's number, or undefined if the ring has never been linked. */
   ownNumber(): number | undefined;
-  /** Every member has known since this timestamp that the ring is linked. Infinite if it is not. */
+  /** When all members are assumed to have learned that the ring is linked. Infinity if it is not. */
   linkedSince(): Timestamp;
   /** Every acknowledged write of another region up to this timestamp has arrived (rule: region gaps). */
   gaplessUpTo(): Timestamp;

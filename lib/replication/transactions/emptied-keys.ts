@@ -38,7 +38,7 @@ export interface KeyOwnersView {
   isLinked(): boolean;
   /** This region's number, or undefined if the ring has never been linked. */
   ownRegion(): number | undefined;
-  /** Every member has known since this timestamp that the ring is linked. Infinite if it is not. */
+  /** When all members are assumed to have learned that the ring is linked. Infinity if it is not. */
   linkedSince(): Timestamp;
   /** In a linked ring, a quorum has every acknowledged write up to this timestamp (rule: region gaps). */
   gaplessUpTo(recordKey: RecordKey): Timestamp;

@@ -31,7 +31,7 @@ export function stampKeyTime(staged: StagedRecord, name: KeyTime): Record {
   return withKeyTime(staged.record, name, nowOf(staged, name));
 }
 
-/** Adds the times that a write needs if it removes the key's collection. */
+/** Sets the key times `ended` and `covered`, where needed, on a write that removes a collection. */
 export function withEndTime(
   staged: StagedRecord,
   next: Record,
