@@ -14,6 +14,7 @@ function mutant(name: string, why: string, ...edits: readonly Edit[]): Mutant {
 const owners = 'replication/frontend/node-transactions.ts';
 const links = 'cluster/regions/region-links.ts';
 const elements = 'replication/transactions/key-elements.ts';
+const emptiedKeys = 'replication/transactions/emptied-keys.ts';
 const popTombstones = 'replication/transactions/pop-tombstones.ts';
 const stream = 'replication/regions/region-stream.ts';
 
@@ -59,7 +60,7 @@ export const regionMutants: readonly Mutant[] = [
     'mayMissHints(recordKey)',
   ]),
   mutant('covers-large-gaps', 'the same happens in large collections', [
-    'replication/transactions/emptied-keys.ts',
+    emptiedKeys,
     'owners.areSloppyWritesPending() || owners.isLinked()',
     'owners.areSloppyWritesPending()',
   ]),
@@ -90,23 +91,48 @@ export const regionMutants: readonly Mutant[] = [
   ]),
   mutant('requeue-repeated', 'a second requeue of a pop overrides a concurrent DEL', [
     popTombstones,
-    'return poppedAt < linkedSince ||',
-    'return true ||',
+    'return poppedAt < linkedSince;',
+    'return true;',
   ]),
   mutant('requeue-before-link', 'a pop that precedes the link is not requeued', [
     popTombstones,
-    'return poppedAt < linkedSince ||',
-    'return',
+    'return poppedAt < linkedSince;',
+    'return false;',
   ]),
-  mutant('requeue-covered', 'emptying a large collection prevents its requeues', [
+  mutant('serves-before-link', 'a new region serves while pops may still leave no tombstone', [
+    'cluster/regions/region-state.ts',
+    'receivedUpToMs > linkedSinceMs',
+    'receivedUpToMs > 0',
+  ]),
+  mutant('requeue-covered', 'a requeue survives the emptying of a large collection', [
     'replication/transactions/key-time-writes.ts',
-    'return coversPops(staged, next, owners)',
-    'return false',
+    'owners.isLinked() && coversElements(staged, next)',
+    'false',
   ]),
-  mutant('requeue-revealed', 'emptying a collection reveals a requeued element', [
-    'replication/transactions/emptied-keys.ts',
-    'if (hasRequeue && owners.isLinked()) return undefined;',
+  mutant('requeue-after-trim', "emptying a large collection drops its own region's pop", [
+    emptiedKeys,
+    ' || owners.holdsPop(meta.recordKey)',
     '',
+  ]),
+  mutant('pop-without-tombstones', 'a large pop leaves nothing that a requeue could replace', [
+    elements,
+    'this.#isPopping && mayBeRequeuedElsewhere',
+    'false && mayBeRequeuedElsewhere',
+  ]),
+  mutant('markers-kept', 'the rows of an emptied snapshot are never purged', [
+    emptiedKeys,
+    'snapshots.length === 0 ? tombstone : withReleasedMarkers(meta, tombstone)',
+    'tombstone',
+  ]),
+  mutant('late-markers-kept', 'a removal after the emptying of a snapshot is never purged', [
+    emptiedKeys,
+    'return releasedAt > 0 &&',
+    'return false &&',
+  ]),
+  mutant('markers-purged-early', 'the reaper purges a row that overrides a concurrent snapshot', [
+    'replication/antientropy/reaper-service.ts',
+    "if (keyTimeOf({ vv }, 'released') === 0) return false;",
+    'if (vv) return false;',
   ]),
   mutant('requeue-not-purged', 'the row of a deleted requeue is never purged', [
     'replication/transactions/reconcile.ts',
@@ -114,12 +140,12 @@ export const regionMutants: readonly Mutant[] = [
     'collection.size > 0',
   ]),
   mutant('drain-without-tombstones', 'a drain leaves nothing that could stop a requeue', [
-    'replication/transactions/emptied-keys.ts',
-    'if (count <= maxIndividualRemovals && keepsElementTombstones(meta, owners)) return false;',
+    emptiedKeys,
+    'if (keepsElementTombstones(meta, owners, count)) return false;',
     '',
   ]),
   mutant('drops-empty', 'a collection is deleted before its elements arrive', [
-    'replication/transactions/emptied-keys.ts',
+    emptiedKeys,
     'if (owners?.isLinked() !== true) return false;',
     'if (owners?.isLinked() !== true || meta) return false;',
   ]),

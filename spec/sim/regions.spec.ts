@@ -46,7 +46,11 @@ describe('linked regions', () => {
     await regions.sync();
   };
   /** Has a region omit records from what it sends, although the receiver acknowledges the rest. */
-  const omit = (region: number, isOmitted: (record: CommittedRecord) => boolean) => {
+  const omit = (
+    region: number,
+    isOmitted: (record: CommittedRecord) => boolean,
+    omitsMetadata = false,
+  ) => {
     const undo = regions.at(region).machines.map(({ regionTransport: transport }) => {
       if (transport === undefined) throw new Error('the node has no region');
       const call = transport.call.bind(transport);
@@ -54,8 +58,10 @@ describe('linked regions', () => {
         if (kind !== linkKinds.records) return call(peer, kind, body, timeoutMs);
         const { metadata, records } = decodeBatch(body);
         const kept = records.filter((record) => !isOmitted(record));
-        if (kept.length === records.length) return call(peer, kind, body, timeoutMs);
-        const rest = encodeBatch({ metadata, records: kept }, { of: () => 0 });
+        if (kept.length === records.length && !omitsMetadata)
+          return call(peer, kind, body, timeoutMs);
+        const batch = { metadata: omitsMetadata ? [] : metadata, records: kept };
+        const rest = encodeBatch(batch, { of: () => 0 });
         return call(peer, kind, rest, timeoutMs).then(() => failedPeerCall('lost'));
       };
       return () => {
@@ -288,13 +294,9 @@ describe('linked regions', () => {
 
   describe('when a pop is not acknowledged', () => {
     const requeueMs = 4000;
-    /** Until then, a member may not know that the ring is linked. */
-    const tableSpreadMs = 2000;
     const many = Array.from({ length: 1500 }, (_, at) => `y${at}`).join(' ');
-    const link = async (sizes: readonly number[]) => {
-      await start(sizes, { directives: { 'request-timeout-ms': '500' } });
-      await wait(tableSpreadMs);
-    };
+    const link = (sizes: readonly number[]) =>
+      start(sizes, { directives: { 'request-timeout-ms': '500' } });
     beforeEach(() => link([2, 2]));
 
     /** The other owner never learns that the client has its reply, as if that had been lost. */
@@ -452,13 +454,108 @@ describe('linked regions', () => {
       it(`requeue into a list ${form} that was deleted, refilled and emptied`, async () => {
         await on(a, 'RPUSH key old', 'DEL key', ...fill);
         await wait(5000);
-        await losePop(a, 'LPOP key');
+        // The coordinator still holds the pop, because its client is on the other node.
+        const ring = regions.at(a);
+        ring.droppedKinds.add(peerKinds.ackPops);
+        expect(await ring.time.run(ring.begin(1, ring.session(1), 'LPOP', 'key'))).to.equal('x');
         await on(a, 'LTRIM key 1 0');
         await endRequeues();
         await regions.sync();
         await everywhere('LRANGE key 0 -1', ['x']);
       });
+
+      for (const [action, commands] of Object.entries({
+        pops: ['LPOP key 2000'],
+        'pops in parts': ['LPOP key 900', 'LPOP key 900'],
+        trims: ['LTRIM key 1 0'],
+        drains: ['MULTI', 'LRANGE key 0 -1', 'DEL key', 'EXEC'],
+        renames: ['RENAME key other', 'DEL other'],
+      })) {
+        for (const isRequeuedFirst of [true, false]) {
+          const when = isRequeuedFirst ? 'after' : 'before';
+          it(`do not keep an element of a list ${form} that the other ${action}, if they meet ${when} its requeue`, async () => {
+            await on(b, ...fill, 'DEL source');
+            await wait(5000);
+            await apart(async () => {
+              await on(b, ...commands);
+              await wait(20);
+              await losePop(a, 'LPOP key');
+              if (!isRequeuedFirst) return;
+              await endRequeues();
+              expect(await on(a, 'LINDEX key 0')).to.equal('x');
+            });
+            await endRequeues();
+            await everywhere('LRANGE key 0 -1', []);
+            await untilEmpty();
+          });
+        }
+      }
+
+      it(`requeue into a list ${form} whose other elements the other has popped since`, async () => {
+        await on(a, ...fill);
+        await wait(5000);
+        await losePop(a, 'LPOP key');
+        await regions.sync();
+        await on(b, 'LPOP key 2000');
+        expect(await on(b, 'EXISTS key')).to.equal(0);
+        await endRequeues();
+        await regions.sync();
+        await everywhere('LRANGE key 0 -1', ['x']);
+      });
+
+      it(`requeue a whole list ${form}, except for what the other has removed`, async () => {
+        await on(a, ...fill);
+        await apart(async () => {
+          await on(b, 'LREM key 0 y0');
+          await losePop(a, 'LPOP key 2000');
+          await endRequeues();
+        });
+        await everywhere('LLEN key', 1500);
+        await everywhere('LRANGE key 0 1', ['x', 'y1']);
+      });
     }
+
+    it('reap the rows of a list in chunks that was emptied and is in use again', async () => {
+      await on(a, `RPUSH source x ${many}`, 'COPY source key', 'DEL source');
+      await regions.sync();
+      await on(a, 'MULTI', 'LPOP key 900', 'LPOP key 900', 'RPUSH key new', 'EXEC');
+      await regions
+        .at(a)
+        .until(async () => (await regions.total('records')) <= 8, 120_000, 'reaped');
+      await everywhere('LRANGE key 0 -1', ['new']);
+    });
+
+    it('reap a removal from chunks that the other had already emptied', async () => {
+      await on(a, `SADD source x ${many}`, 'COPY source key', 'DEL source');
+      await wait(5000);
+      await apart(async () => {
+        await on(b, 'SPOP key 2000');
+        await wait(20);
+        await on(a, 'SREM key x');
+      });
+      await untilEmpty();
+    });
+
+    it('keep an element removed from new chunks whose metadata arrives late', async () => {
+      await on(a, `SADD source x ${many}`, 'COPY source key');
+      await wait(5000);
+      const heal = regions.cut(a, b);
+      await on(a, 'COPY source key REPLACE', 'SREM key x');
+      await wait(20);
+      await on(b, 'SPOP key 2000');
+      const resume = omit(a, (record) => !isElement('x')(record), true);
+      heal();
+      await wait(10_000);
+      resume();
+      await regions.sync();
+      await wait(4 * regionGraceMs);
+      for (const region of [a, b]) {
+        regions.crash(region);
+        await regions.at(region).startAll();
+      }
+      await regions.untilStreaming();
+      await everywhere('SISMEMBER key x', 0);
+    });
 
     it('requeue all elements of one large pop', async () => {
       await on(a, 'RPUSH key old', 'DEL key', `RPUSH key x ${many}`);

@@ -150,10 +150,11 @@ export class RegionState {
     });
   }
 
+  /** Every pop that left no tombstone precedes `linkedSinceMs`, and so all writes of this region. */
   #hasReceivedAll(): boolean {
-    const { own } = this;
+    const { own, linkedSinceMs = 0 } = this;
     if (own === undefined || own.isRemoved) return false;
-    return this.#others.every(({ id }) => this.marksOf(id).receivedUpToMs > 0);
+    return this.#others.every(({ id }) => this.marksOf(id).receivedUpToMs > linkedSinceMs);
   }
 
   #findOthers(): readonly Region[] {

@@ -14,12 +14,12 @@ const reservedActors = {
   superseded: 16,
   /** A node that held the key's collection removed it. */
   ended: 17,
-  /** A client deleted the key without reading it. */
+  /** A client deleted the key without reading it, or a linked ring covered the rows of its elements. */
   deleted: 18,
   /** Sloppy writes to the collection were resolved. */
   resolved: 19,
-  /** One tombstone of the key replaced those of its elements, in a linked ring. */
-  covered: 20,
+  /** A linked ring emptied a base snapshot, so earlier override markers are no longer needed. */
+  released: 20,
 } as const;
 export type KeyTime = keyof typeof reservedActors;
 

@@ -8,9 +8,11 @@ import { noop } from '../../base/maybe-promise.ts';
 import { expiryTimeMs } from '../../base/runtime/expiry-time.ts';
 import { peerKinds } from '../../cluster/transport/peer-messages.ts';
 import type { PeerRequestHandler } from '../../cluster/transport/transport.ts';
+import { keyTimeOf } from '../../model/causal/key-times.ts';
 import { prunableDots, siblingKind } from '../../model/causal/record.ts';
 import {
   commonDots,
+  coversDot,
   emptyVersionVector,
   joinVectors,
   type VersionVector,
@@ -160,10 +162,15 @@ export class ReaperService {
     });
   }
 
-  /** True if purging the record would uncover a packed value (rule: packed elements). */
-  async #hidesPackedValue({ action, recordKey }: PurgeEntry): Promise<boolean> {
+  /** True if purging the record would uncover a value in a pack (rule: packed elements) or a chunk. */
+  async #hidesValue({ action, recordKey }: PurgeEntry): Promise<boolean> {
     if (action !== 'reap' || !recordKey.isElement) return false;
-    return this.#deps.replica.maintenance.pinIfPacked(recordKey);
+    if (await this.#deps.replica.maintenance.pinIfPacked(recordKey)) return true;
+    const vv = (await this.#read(recordKey, versionVectorIn)) ?? emptyVersionVector;
+    if (keyTimeOf({ vv }, 'released') === 0) return false;
+    // The marker may have been removed by a replica that had not yet received a concurrent snapshot.
+    const snapshots = await this.#read(parentRecordKey(recordKey), activeSnapshotsInRow);
+    return snapshots?.some((snapshot) => coversDot(vv, snapshot)) === true;
   }
 
   /** Returns an encoded `ShareReport`. */
@@ -206,7 +213,7 @@ export class ReaperService {
     await this.#slice();
     const purgeOne = async (entry: PurgeEntry): Promise<void> => {
       const { recordKey, action, seen } = entry;
-      if (action === 'prune' || (await this.#hidesPackedValue(entry))) return;
+      if (action === 'prune' || (await this.#hidesValue(entry))) return;
       const isUnchanged = (row: Buffer): boolean =>
         hash64Equals(this.hashRow(recordKey, row), entry) && this.#isEligible(action, row);
       if (action === 'trim')
@@ -315,7 +322,7 @@ export class ReaperService {
       if (hash64Equals(this.hashRow(recordKey, row), entry)) return this.#isEligible(action, row);
       return action === 'leave' && supersedes(readRecord(row), past);
     });
-    if (holds !== true || (await this.#hidesPackedValue(entry))) return false;
+    if (holds !== true || (await this.#hidesValue(entry))) return false;
     if (action === 'trim') return !this.#mayHaveElements(recordKey);
     return action !== 'reap' || this.#deps.isEmpty(recordKey);
   }

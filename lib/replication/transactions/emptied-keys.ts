@@ -7,7 +7,7 @@
 
 import { emptyBytes } from '../../base/bytes.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
-import { isKeyTime, keyTimeOf } from '../../model/causal/key-times.ts';
+import { isKeyTime, keyTimeOf, withKeyTime } from '../../model/causal/key-times.ts';
 import {
   plainSibling,
   putCoveringAll,
@@ -17,7 +17,6 @@ import {
 import {
   type Actor,
   coversDot,
-  emptyVersionVector,
   joinVectors,
   type VersionVector,
 } from '../../model/causal/version-vector.ts';
@@ -77,14 +76,12 @@ export function mayBeRequeuedElsewhere(kind: number, owners: KeyOwnersView | und
 }
 
 /**
- * True if the key's tombstone must not cover the tombstones of its elements, which block requeues. A
- * collection with a base snapshot is excluded, because its rows are purged only once they are covered.
+ * True if `count` removals must leave tombstones, which block requeues. A larger removal may count as a
+ * `DEL` instead, unless that would prevent the requeue of one of this region's pops.
  */
-function keepsElementTombstones(meta: StagedRecord, owners: KeyOwnersView): boolean {
-  return (
-    mayBeRequeuedElsewhere(meta.visibleCollectionKind, owners) &&
-    meta.collection.snapshots.length === 0
-  );
+function keepsElementTombstones(meta: StagedRecord, owners: KeyOwnersView, count: number): boolean {
+  if (!mayBeRequeuedElsewhere(meta.visibleCollectionKind, owners)) return false;
+  return count <= maxIndividualRemovals || owners.holdsPop(meta.recordKey);
 }
 
 /**
@@ -97,7 +94,7 @@ export function maySupersedeAllElements(
   count: number,
 ): boolean {
   if (owners === undefined) return true;
-  if (count <= maxIndividualRemovals && keepsElementTombstones(meta, owners)) return false;
+  if (keepsElementTombstones(meta, owners, count)) return false;
   const { seen, snapshots } = meta.collection;
   const complete = completeWrites(meta, owners);
   if (seen.every((dot) => coversDot(complete, dot) || coversDot(meta.vv, dot))) return true;
@@ -143,13 +140,28 @@ export function createOwnElementsTombstone(
   meta: StagedRecord,
   owners: KeyOwnersView,
 ): Record | undefined {
-  if (keepsElementTombstones(meta, owners)) return createKeyTombstone(meta, emptyVersionVector);
-  // Covering a tombstone alone would reveal the requeued value that it hides.
-  const hasRequeue = keyTimeOf({ vv: meta.elements }, 'deleted') > keyTimeOf(meta, 'deleted');
-  if (hasRequeue && owners.isLinked()) return undefined;
+  const { snapshots } = meta.collection;
   const complete = completeWrites(meta, owners);
-  if (!meta.collection.snapshots.every((dot) => coversDot(complete, dot))) return undefined;
-  return createKeyTombstone(meta, complete);
+  if (!snapshots.every((dot) => coversDot(complete, dot))) return undefined;
+  if (!mayBeRequeuedElsewhere(meta.visibleCollectionKind, owners))
+    return createKeyTombstone(meta, complete);
+  const tombstone = createKeyTombstone(meta, snapshots);
+  return snapshots.length === 0 ? tombstone : withReleasedMarkers(meta, tombstone);
+}
+
+/** Releases the override markers of all element rows seen so far (released-markers.ts). */
+export function withReleasedMarkers({ elements }: StagedRecord, record: Record): Record {
+  return withKeyTime(record, 'released', newestTimestamp(elements));
+}
+
+/** True if the key has released some markers, but may have later ones from another region. */
+export function mayHaveLateMarkers({ elements, vv }: StagedRecord): boolean {
+  const releasedAt = keyTimeOf({ vv }, 'released');
+  return releasedAt > 0 && releasedAt < newestTimestamp(elements);
+}
+
+function newestTimestamp(vv: VersionVector): Timestamp {
+  return Math.max(0, ...vv.map(({ timestamp }) => timestamp));
 }
 
 /**
@@ -166,7 +178,7 @@ function completeWrites(meta: StagedRecord, owners: KeyOwnersView): VersionVecto
   if (!owners.quorumsOverlap(meta.recordKey)) return owned;
   if (!owners.isLinked()) return snapshots.length > 0 ? joinVectors(owned, snapshots) : owned;
   const upTo = owners.gaplessUpTo(meta.recordKey);
-  // The dot of a requeued value is older than its write, and covering it would count as a DEL.
+  // The dot of a requeued value is older than its write, so it does not show what has arrived.
   const arrived = seen.filter((dot) => dot.timestamp <= upTo && !isKeyTime(dot, 'deleted'));
   return joinVectors(owned, arrived);
 }
@@ -177,7 +189,7 @@ function completeWrites(meta: StagedRecord, owners: KeyOwnersView): VersionVecto
  */
 export function awaitOtherRegions(meta: StagedRecord, owners: KeyOwnersView | undefined): boolean {
   if (owners?.isLinked() !== true) return false;
-  const newest = Math.max(0, ...joinVectors(meta.vv, meta.elements).map((dot) => dot.timestamp));
+  const newest = newestTimestamp(joinVectors(meta.vv, meta.elements));
   if (newest <= owners.gaplessUpTo(meta.recordKey)) return false;
   owners.reconcileAfter(meta.recordKey, newest);
   return true;

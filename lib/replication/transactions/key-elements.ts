@@ -826,7 +826,7 @@ export class KeyElements {
     const owners = this.#changes.ringOwners();
     const areAll = keptCount === 0 && length > 1;
     const areMost = length > keptCount + spare && owners?.areAllUp(this.#meta.recordKey) !== false;
-    if (!(areAll || areMost) || !maySupersedeAllElements(this.#meta, owners, length)) {
+    if (!(areAll || areMost) || !this.#maySupersedeAll(length)) {
       for (const { name } of removed) this.delete(name);
     } else if (areAll) this.clear();
     else this.keepAllBut(this.select(removed));
@@ -836,7 +836,14 @@ export class KeyElements {
   mayRewrite(count: number): boolean {
     const owners = this.#changes.ringOwners();
     const areAllUp = count === this.size || owners?.areAllUp(this.#meta.recordKey) !== false;
-    return areAllUp && maySupersedeAllElements(this.#meta, owners, count);
+    return areAllUp && this.#maySupersedeAll(count);
+  }
+
+  /** In a linked ring, a pop can be undone only through the tombstones of its elements. */
+  #maySupersedeAll(count: number): boolean {
+    const owners = this.#changes.ringOwners();
+    if (this.#isPopping && mayBeRequeuedElsewhere(elementKinds[this.kind], owners)) return false;
+    return maySupersedeAllElements(this.#meta, owners, count);
   }
 
   /** Recreates the collection without the `removed` elements, preserving its expiry. */

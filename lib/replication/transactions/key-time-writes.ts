@@ -3,13 +3,13 @@
 import { type Timestamp, timestampFromMs } from '../../model/causal/hybrid-clock.ts';
 import { type KeyTime, keyTimeOf, withKeyTime } from '../../model/causal/key-times.ts';
 import type { Record } from '../../model/causal/record.ts';
-import { coversDot } from '../../model/causal/version-vector.ts';
+import { coversDot, joinVectors } from '../../model/causal/version-vector.ts';
 import { holdsCollection } from '../../model/causal/visibility.ts';
 import type { Update } from '../../model/strings/update.ts';
 import { latestStringOrder } from '../../storage/records/provisional-mark.ts';
 import type { StagedRecord } from '../../storage/replica/staged-record.ts';
 import { isBlindSet } from '../operations/update-core.ts';
-import { type KeyOwnersView, mayBeRequeuedElsewhere } from './emptied-keys.ts';
+import type { KeyOwnersView } from './emptied-keys.ts';
 
 /** Returns the time that a client's update must leave, if any. Call this before the update. */
 export function keyTimeFor(
@@ -31,26 +31,30 @@ export function stampKeyTime(staged: StagedRecord, name: KeyTime): Record {
   return withKeyTime(staged.record, name, nowOf(staged, name));
 }
 
-/** Sets the key times `ended` and `covered`, where needed, on a write that removes a collection. */
-export function withEndTime(
+/** Sets the key times `ended` and `deleted`, where needed, on a write that leaves no collection. */
+export function withEndTimes(
   staged: StagedRecord,
   next: Record,
   owners: KeyOwnersView | undefined,
 ): Record {
-  if (owners === undefined || holdsCollection(next) || !staged.holdsCollection()) return next;
+  if (owners === undefined || holdsCollection(next)) return next;
+  const isDelete = owners.isLinked() && coversElements(staged, next);
+  const record = isDelete ? withKeyTime(next, 'deleted', nowOf(staged, 'deleted')) : next;
+  if (!staged.holdsCollection()) return record;
   // A string always needs it, because a partition may have begun without being noticed yet.
   const isString = latestStringOrder(next.siblings) > 0;
-  if (!isString && !owners.mayMissSloppyWrites(staged.recordKey)) return next;
-  const ended = withKeyTime(next, 'ended', nowOf(staged, 'ended'));
-  return coversPops(staged, next, owners)
-    ? withKeyTime(ended, 'covered', keyTimeOf(ended, 'ended'))
-    : ended;
+  if (!isString && !owners.mayMissSloppyWrites(staged.recordKey)) return record;
+  return withKeyTime(record, 'ended', nowOf(staged, 'ended'));
 }
 
-/** True if `next` may supersede the tombstone of a pop (rule: requeues between regions). */
-function coversPops(staged: StagedRecord, next: Record, owners: KeyOwnersView): boolean {
-  if (!mayBeRequeuedElsewhere(staged.visibleCollectionKind, owners)) return false;
-  return staged.elements.some((dot) => coversDot(next.vv, dot) && !coversDot(staged.vv, dot));
+/**
+ * True if `next` supersedes elements or their tombstones, which leaves nothing to block a requeue (rule:
+ * requeues between regions). The elements of a snapshot whose markers it releases all have tombstones.
+ */
+function coversElements({ collection, elements, vv }: StagedRecord, next: Record): boolean {
+  const isReleased = keyTimeOf(next, 'released') > keyTimeOf({ vv }, 'released');
+  const before = isReleased ? joinVectors(vv, collection.snapshots) : vv;
+  return elements.some((dot) => coversDot(next.vv, dot) && !coversDot(before, dot));
 }
 
 /** Timestamps run ahead after a crash, which must not supersede elements that are yet to be written. */

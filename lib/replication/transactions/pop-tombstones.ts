@@ -65,9 +65,9 @@ export function findPopTombstone(
 }
 
 /**
- * True if a pop whose tombstone is missing must still be requeued. Either it predates the link and has
- * left none, or the key's tombstone has replaced it. Otherwise, the pop has never been committed or is
- * already undone, and some other removal hides the element.
+ * True if a pop whose tombstone is missing must still be requeued, because it predates the link and has
+ * left none. Otherwise, the pop has never been committed or is already undone, and some other removal
+ * hides the element.
  */
 export function mayRequeueWithoutTombstone(
   element: Record,
@@ -77,7 +77,7 @@ export function mayRequeueWithoutTombstone(
 ): boolean {
   const isHidden = activeTombstones(element, key).length > 0;
   if (isHidden && element.vv.some(({ timestamp }) => timestamp > poppedAt)) return false;
-  return poppedAt < linkedSince || keyTimeOf(key, 'covered') > keyTimeOf(key, 'deleted');
+  return poppedAt < linkedSince;
 }
 
 /**

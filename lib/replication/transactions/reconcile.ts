@@ -43,6 +43,7 @@ import { activePacks, includesPack } from '../../storage/records/packed-elements
 import { latestStringOrder } from '../../storage/records/provisional-mark.ts';
 import type { Collection } from '../../storage/replica/collections/collection.ts';
 import type { StagedRecord } from '../../storage/replica/staged-record.ts';
+import { mayHaveLateMarkers, withReleasedMarkers } from './emptied-keys.ts';
 
 /**
  * How to reconcile a key: write this record, delete the key, recreate it as this type, or do
@@ -63,6 +64,7 @@ export function planReconciliation(staged: StagedRecord): Reconciliation {
   }
   if (kind === 0 && (collection.size > 0 || hasDeletedRequeue(staged)))
     return { vv: joinVectors(record.vv, staged.elements), siblings: record.siblings };
+  if (kind === 0 && mayHaveLateMarkers(staged)) return withReleasedMarkers(staged, record);
   if (shown === undefined) return elementKindOf(kind);
   // Other owners may have a newer string that supersedes the elements.
   if (kind === 0 || compareVersions(staged.stored.vv, record.vv) !== 'equal') return undefined;

@@ -62,7 +62,7 @@ import {
   mustDeleteIndividually,
 } from './emptied-keys.ts';
 import { KeyElements, type PoppedElements, type TransactionChanges } from './key-elements.ts';
-import { keyTimeFor, stampKeyTime, withEndTime } from './key-time-writes.ts';
+import { keyTimeFor, stampKeyTime, withEndTimes } from './key-time-writes.ts';
 import { type AmendRecord, PackDraft } from './pack-draft.ts';
 import { PatchedValues, toStringPatch } from './patched-values.ts';
 import { onlyRevives, planReconciliation, survivingCollection } from './reconcile.ts';
@@ -850,7 +850,7 @@ export class TransactionView implements Coordinator, TransactionChanges, StringC
   change(staged: StagedRecord, next: Record, undo?: () => void): void {
     this.heartbeat();
     const collection = staged.accessedCollection;
-    const record = collection === undefined ? next : withEndTime(staged, next, this.ringOwners());
+    const record = collection === undefined ? next : withEndTimes(staged, next, this.ringOwners());
     const before = staged.isChanged ? staged.record : undefined;
     const popped = this.#taking;
     if (collection === undefined)

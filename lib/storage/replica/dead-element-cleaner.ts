@@ -43,6 +43,7 @@ import {
   parseRecordKey,
   type RecordKey,
 } from '../records/record-key.ts';
+import { withoutReleasedMarkers } from '../records/released-markers.ts';
 import { isDeadRow, readRecordStatus, versionVectorIn } from '../records/stored-record.ts';
 import { BulkCleanupQueue } from './bulk-cleanup-queue.ts';
 import { forEachKeyPage } from './cleanup-index-reader.ts';
@@ -433,7 +434,8 @@ export class DeadElementCleaner {
     return ({ key, value }) =>
       !this.#store.verify(key, value) ||
       supersedesElement(row, value, flushTimestamp) ||
-      statusUnderKey(row, value) !== undefined;
+      statusUnderKey(row, value) !== undefined ||
+      withoutReleasedMarkers(row, value) !== undefined;
   }
 
   /**

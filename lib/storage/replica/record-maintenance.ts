@@ -19,6 +19,7 @@ import { activePacksInRow } from '../records/meta-row.ts';
 import { packedRecord } from '../records/packed-elements.ts';
 import { parentRecordKey, type RecordKey } from '../records/record-key.ts';
 import { computeRecordStatus, type RecordStatus } from '../records/record-state.ts';
+import { withoutReleasedMarkers } from '../records/released-markers.ts';
 import {
   decodeRecordRow,
   encodedRecordInRow,
@@ -29,6 +30,7 @@ import {
 import type { PrunedActors } from './pruned-actors.ts';
 import type { RecordWriter } from './record-writer.ts';
 import type { PendingWrite } from './rows/overlay.ts';
+import type { RowBatch } from './rows/row-batch.ts';
 import { nonEmpty, type RowStore } from './rows/row-store.ts';
 
 /**
@@ -209,7 +211,7 @@ export class RecordMaintenance {
 
   /**
    * Atomically deletes the element rows selected by `choose`, in the same tick as the selection. The
-   * others get the status that matches their key's row.
+   * others get the status that matches their key's row, and lose the markers that it has released.
    */
   removeElements(
     meta: RecordKey,
@@ -226,13 +228,21 @@ export class RecordMaintenance {
         const row = rowOf(element);
         if (row === undefined) continue;
         if (chosen.has(element)) this.#writer.write(batch, element, row, undefined);
-        else {
-          const status = metaRow && statusUnderKey(metaRow, row);
-          if (status !== undefined) this.#writer.restate(batch, element, row, status);
-        }
+        else if (metaRow !== undefined) this.#matchKey(batch, element, row, metaRow);
       }
       return { gone: chosen.size, done: this.#rows.writeAll(batch) };
     });
+  }
+
+  #matchKey(batch: RowBatch, element: RecordKey, row: Buffer, metaRow: Buffer): void {
+    const record = withoutReleasedMarkers(metaRow, row);
+    if (record !== undefined) {
+      const status = computeRecordStatus(record, expiryTimeMs(this.#options.system.clock));
+      this.#writer.write(batch, element, row, { ...decodeRecordRow(row), ...status, record });
+      return;
+    }
+    const status = statusUnderKey(metaRow, row);
+    if (status !== undefined) this.#writer.restate(batch, element, row, status);
   }
 
   #hasExpired(expireAtMs: number): boolean {

@@ -139,7 +139,7 @@ describe('provisional metadata', () => {
   it('is read from a stored record with all key times and an inherited expiry', () => {
     const text = readFileSync(new URL('../../fixtures/key-times-v1', import.meta.url), 'latin1');
     const { record } = decodeRecordRow(Buffer.from(text.trim(), 'hex'));
-    const names = ['superseded', 'ended', 'deleted', 'resolved', 'covered'] as const;
+    const names = ['superseded', 'ended', 'deleted', 'resolved', 'released'] as const;
     expect(names.map((name) => keyTimeOf(record, name) - timestampFromMs(startMs))).to.deep.equal([
       1, 2, 3, 4, 5,
     ]);
