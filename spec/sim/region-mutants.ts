@@ -129,6 +129,11 @@ export const regionMutants: readonly Mutant[] = [
     'return releasedAt > 0 &&',
     'return false &&',
   ]),
+  mutant('released-markers-apply', 'emptying a snapshot removes the elements of a concurrent one', [
+    'storage/records/released-markers.ts',
+    "return dot.timestamp > keyTimeOf({ vv }, 'released');",
+    'return true;',
+  ]),
   mutant('markers-purged-early', 'the reaper purges a row that overrides a concurrent snapshot', [
     'replication/antientropy/reaper-service.ts',
     "if (keyTimeOf({ vv }, 'released') === 0) return false;",

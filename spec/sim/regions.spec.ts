@@ -88,6 +88,16 @@ describe('linked regions', () => {
   });
 
   describe('when one joins', () => {
+    it('answer LOADING there until every member must have learned of the link', async () => {
+      regions = new SimRegions(95, { sizes: [1, 1] });
+      await regions.at(a).bootstrap();
+      await regions.at(b).bootstrap();
+      await wait(1900);
+      expect(await on(b, 'GET key')).to.match(/^-LOADING/);
+      await wait(2500);
+      expect(await on(b, 'GET key')).to.equal(null);
+    });
+
     it('answer LOADING there until it has every stored form', async () => {
       regions = new SimRegions(95, { sizes: [3, 2], directives: { databases: '4' } });
       await regions.at(a).bootstrap();
@@ -548,6 +558,7 @@ describe('linked regions', () => {
       await wait(10_000);
       resume();
       await regions.sync();
+      await everywhere('SCARD key', 1500);
       await wait(4 * regionGraceMs);
       for (const region of [a, b]) {
         regions.crash(region);
@@ -555,6 +566,7 @@ describe('linked regions', () => {
       }
       await regions.untilStreaming();
       await everywhere('SISMEMBER key x', 0);
+      await everywhere('SCARD key', 1500);
     });
 
     it('requeue all elements of one large pop', async () => {
@@ -565,18 +577,51 @@ describe('linked regions', () => {
       await everywhere('LLEN key', 1501);
     });
 
-    it('requeue a pop that precedes the link', async () => {
+    const losePopBeforeLink = async (add: string, pop: string) => {
       regions = new SimRegions(95, { sizes: [2, 1], directives: { 'request-timeout-ms': '5000' } });
       await regions.at(a).bootstrap();
-      await on(a, 'RPUSH key x y');
-      await losePop(a, 'LPOP key');
+      await on(a, add);
+      await losePop(a, pop);
       await regions.at(b).bootstrap();
       await regions.untilStreaming();
+    };
+
+    it('requeue a pop that precedes the link', async () => {
+      await losePopBeforeLink('RPUSH key x y', 'LPOP key');
       expect(await on(a, 'LRANGE key 0 -1')).to.deep.equal(['y']);
       await wait(10_000);
       await endRequeues();
       await regions.sync();
       await everywhere('LRANGE key 0 -1', ['x', 'y']);
+    });
+
+    it('do not requeue a pop that precedes the link if the other has since removed the member', async () => {
+      await losePopBeforeLink('SADD key x', 'SPOP key');
+      await on(b, 'SADD key x', 'SREM key x');
+      await wait(10_000);
+      await endRequeues();
+      await regions.sync();
+      await everywhere('EXISTS key', 0);
+    });
+
+    it('do not let a second owner undo a DEL while a third region delays reconciliation', async () => {
+      await link([3, 1, 1]);
+      await on(b, 'RPUSH key x');
+      await regions.sync(b);
+      for (const region of [a, b]) regions.cut(region, c);
+      const heal = regions.cut(a, b);
+      await on(b, 'DEL key');
+      await wait(20);
+      await losePop(a, 'LPOP key');
+      await wait(500);
+      regions.at(a).crash(2, 'process');
+      await wait(requeueMs);
+      heal();
+      await regions.at(a).until(async () => (await on(a, 'LLEN key')) === 0, 30_000, 'DEL arrives');
+      await regions.at(a).startAll();
+      await wait(requeueMs);
+      await endRequeues();
+      for (const region of [a, b]) expect(await on(region, 'LRANGE key 0 -1')).to.deep.equal([]);
     });
 
     it('let an earlier SET in the other replace the requeued element', async () => {

@@ -150,7 +150,10 @@ export class RegionState {
     });
   }
 
-  /** Every pop that left no tombstone precedes `linkedSinceMs`, and so all writes of this region. */
+  /**
+   * Before `linkedSinceMs`, a pop may leave no tombstone. Waiting for that time ensures that this region
+   * never serves the element of such a pop (rule: requeues between regions).
+   */
   #hasReceivedAll(): boolean {
     const { own, linkedSinceMs = 0 } = this;
     if (own === undefined || own.isRemoved) return false;

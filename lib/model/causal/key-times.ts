@@ -14,7 +14,7 @@ const reservedActors = {
   superseded: 16,
   /** A node that held the key's collection removed it. */
   ended: 17,
-  /** A client deleted the key without reading it, or a linked ring covered the rows of its elements. */
+  /** A client deleted the key without reading it, or a write in a linked ring covered its elements. */
   deleted: 18,
   /** Sloppy writes to the collection were resolved. */
   resolved: 19,

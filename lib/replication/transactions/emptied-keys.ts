@@ -151,7 +151,9 @@ export function createOwnElementsTombstone(
 
 /** Releases the override markers of all element rows seen so far (released-markers.ts). */
 export function withReleasedMarkers({ elements }: StagedRecord, record: Record): Record {
-  return withKeyTime(record, 'released', newestTimestamp(elements));
+  // The time always advances, because that distinguishes this write from a DEL (key-time-writes.ts).
+  const timestamp = Math.max(newestTimestamp(elements), keyTimeOf(record, 'released') + 1);
+  return withKeyTime(record, 'released', timestamp);
 }
 
 /** True if the key has released some markers, but may have later ones from another region. */

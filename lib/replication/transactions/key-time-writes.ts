@@ -49,7 +49,8 @@ export function withEndTimes(
 
 /**
  * True if `next` supersedes elements or their tombstones, which leaves nothing to block a requeue (rule:
- * requeues between regions). The elements of a snapshot whose markers it releases all have tombstones.
+ * requeues between regions). A snapshot does not count if `next` releases its markers, because each of
+ * its elements then has a tombstone.
  */
 function coversElements({ collection, elements, vv }: StagedRecord, next: Record): boolean {
   const isReleased = keyTimeOf(next, 'released') > keyTimeOf({ vv }, 'released');

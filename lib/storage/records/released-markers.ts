@@ -1,14 +1,22 @@
 /**
- * An override marker keeps an element's row for as long as the element is in a chunk. The key's tombstone
- * usually covers both. In a linked ring, it covers only the chunks, because the rows must still block
- * requeues. Each replica then removes the markers, so that the reaper can purge the rows like any others
- * (rule: requeues between regions).
+ * An override marker prevents an element's row from being purged while a chunk holds the element. When the
+ * collection is emptied, its tombstone usually covers both the chunks and the rows. In a linked ring, it
+ * covers only the chunks, because the rows must still block requeues. It also sets the key time `released`.
+ * Each replica then removes the earlier markers, so that the reaper can purge the rows (rule: requeues
+ * between regions).
  */
 
 import { keyTimeOf, withKeyTime } from '../../model/causal/key-times.ts';
-import { type Record, siblingKind } from '../../model/causal/record.ts';
+import { type Record, type Sibling, siblingKind } from '../../model/causal/record.ts';
+import { coversDot, type VersionVector } from '../../model/causal/version-vector.ts';
 import { activeSnapshotsInRow } from './meta-row.ts';
 import { readRecord, versionVectorIn } from './stored-record.ts';
+
+/** True if the sibling is an override marker that a key with this version vector still needs. */
+export function isActiveMarker({ dot, kind }: Sibling, vv: VersionVector): boolean {
+  if (kind !== siblingKind.chunkOverride || coversDot(vv, dot)) return false;
+  return dot.timestamp > keyTimeOf({ vv }, 'released');
+}
 
 /** Returns the element's record without the markers that its key has released, if it has any. */
 export function withoutReleasedMarkers(meta: Buffer, element: Buffer): Record | undefined {

@@ -9,6 +9,7 @@
 import { mapKey, readLatin1 } from '../../../base/bytes.ts';
 import { consumePrefetched } from '../../../base/prefetch.ts';
 import type { Timestamp } from '../../../model/causal/hybrid-clock.ts';
+import { keyTimeOf } from '../../../model/causal/key-times.ts';
 import { emptyRecord, type Record, siblingKind } from '../../../model/causal/record.ts';
 import {
   decodeVersionVector,
@@ -350,6 +351,10 @@ export class Collection implements IndexOwner {
     return this.#snapshots.every((dot) => coversDot(vv, dot));
   }
 
+  #releasesMarkers(vv: VersionVector): boolean {
+    return keyTimeOf({ vv }, 'released') > keyTimeOf({ vv: this.#cleared }, 'released');
+  }
+
   /** True if the change only deletes an element row that already had no visible value. */
   isNoChange(row: Buffer | undefined, previous: Buffer | undefined): boolean {
     return row === undefined && previous !== undefined && this.#valueIn(previous) === undefined;
@@ -437,9 +442,10 @@ export class Collection implements IndexOwner {
 
   /**
    * Applies the key's new version vector. Returns false if it deletes only some of the elements,
-   * which requires a reload.
+   * or may reveal some in a snapshot, which requires a reload.
    */
   applyVersionVector(vv: VersionVector): boolean {
+    if (!this.#coversSnapshots(vv) && this.#releasesMarkers(vv)) return false;
     const { actor, deadUpTo } = this.watermark;
     let clears = false;
     let misses = false;

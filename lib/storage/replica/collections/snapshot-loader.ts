@@ -6,12 +6,7 @@
  */
 
 import { fromMapKey, mapKey } from '../../../base/bytes.ts';
-import {
-  plainSibling,
-  type Record,
-  type Sibling,
-  siblingKind,
-} from '../../../model/causal/record.ts';
+import { plainSibling, type Record, type Sibling } from '../../../model/causal/record.ts';
 import {
   coversDot,
   type Dot,
@@ -22,6 +17,7 @@ import { BulkInsert } from '../../../model/collections/bulk-insert.ts';
 import { chunkKind, decodeChunk } from '../../../model/collections/chunks.ts';
 import type { Elements } from '../../../model/collections/elements.ts';
 import { addsToSnapshot, winningElementSibling } from '../../records/element-values.ts';
+import { isActiveMarker } from '../../records/released-markers.ts';
 
 interface LoadedSnapshot {
   readonly dot: Dot;
@@ -82,7 +78,8 @@ export class BaseSnapshotLoader {
   /**
    * Applies an element's own row. It supersedes the element in every snapshot that it has seen or
    * that precedes its override marker, and the latest remaining value wins. A marker that `cleared`
-   * covers belongs to an earlier generation of the key. Returns false if no snapshot is of this kind.
+   * covers or has released belongs to an earlier generation of the key. Returns false if no snapshot is
+   * of this kind.
    */
   applyRow(
     name: string,
@@ -94,9 +91,7 @@ export class BaseSnapshotLoader {
     const loaded = this.snapshots.filter((snapshot) => snapshot.kind === kind);
     const newest = loaded.at(-1);
     if (newest === undefined) return false;
-    const marker = siblings.findLast(
-      (sibling) => sibling.kind === siblingKind.chunkOverride && !coversDot(cleared, sibling.dot),
-    );
+    const marker = siblings.findLast((sibling) => isActiveMarker(sibling, cleared));
     const overriddenAt = visible === undefined ? (marker?.dot.timestamp ?? 0) : 0;
     for (const { dot, elements } of loaded)
       if (coversDot(vv, dot) || dot.timestamp < overriddenAt) elements.remove(name);
