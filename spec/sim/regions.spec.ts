@@ -555,16 +555,21 @@ describe('linked regions', () => {
       await on(b, 'SPOP key 2000');
       const resume = omit(a, (record) => !isElement('x')(record), true);
       heal();
+      await wait(5000);
+      // After a restart, the region cleans up the rows of the deleted key again.
+      regions.crash(b);
+      await regions.at(b).startAll();
       await wait(10_000);
       resume();
       await regions.sync();
       await everywhere('SCARD key', 1500);
-      await wait(4 * regionGraceMs);
-      for (const region of [a, b]) {
-        regions.crash(region);
-        await regions.at(region).startAll();
-      }
-      await regions.untilStreaming();
+      // A periodic repair spreads the row without its marker, and the reaper then finds it.
+      await wait(150_000);
+      // Without this row, rebuilding the index would take the member from its chunk.
+      for (const region of [a, b])
+        expect(regions.records(region).filter((row) => / key "\\u0002x"/.test(row))).to.have.length(
+          2,
+        );
       await everywhere('SISMEMBER key x', 0);
       await everywhere('SCARD key', 1500);
     });
