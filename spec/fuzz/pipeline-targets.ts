@@ -199,12 +199,8 @@ export const pipelineTargets: readonly FuzzTarget[] = [
     name: 'pop tombstone',
     corpus: [undefined, counterOf(poppedValue)].map(
       (counter) =>
-        createPopTombstone(
-          poppedValue.dot,
-          counter ? { ...poppedValue, counter } : poppedValue,
-          1,
-          emptyRecord,
-        ).bytes,
+        createPopTombstone(poppedValue.dot, counter ? { ...poppedValue, counter } : poppedValue, 1)
+          .bytes,
     ),
     errors: [CodecError, StoreError],
     read: (bytes) => {

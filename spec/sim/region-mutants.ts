@@ -76,13 +76,18 @@ export const regionMutants: readonly Mutant[] = [
   ]),
   mutant('requeue-outlives-del', 'a requeued element survives a DEL that has not seen it', [
     popTombstones,
-    'Math.max(popped.order, keyTimeOf',
-    'Math.max(dot.timestamp, keyTimeOf',
+    'Math.max(popped.order, installedAt',
+    'Math.max(dot.timestamp, installedAt',
   ]),
-  mutant('requeue-under-old-del', 'a DEL that an element has survived prevents its requeue', [
+  mutant('requeue-under-old-del', 'the DEL that made room for chunks prevents their requeues', [
     popTombstones,
-    "keyTimeOf(key, 'deleted') + 1",
-    '1',
+    'popped.order, installedAt,',
+    'popped.order,',
+  ]),
+  mutant('requeue-outruns-del', 'an element from a fast clock is requeued despite a DEL', [
+    'replication/transactions/key-time-writes.ts',
+    'newestTimestamp(next.vv) + 1',
+    '0',
   ]),
   mutant('requeue-after-removal', 'a requeue ignores a later write to the same member', [
     popTombstones,

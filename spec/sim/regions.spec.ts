@@ -407,18 +407,58 @@ describe('linked regions', () => {
       await everywhere('LRANGE key 0 -1', ['x']);
     });
 
-    it('requeue an element that had survived a later DEL', async () => {
+    it('do not requeue an element that has survived one DEL but not another', async () => {
+      await link([2, 1, 1]);
       await on(b, 'SADD key old');
-      await apart(async () => {
-        await on(a, 'SADD key x');
-        await wait(20);
-        await on(b, 'DEL key');
-      });
-      await wait(2000);
+      await regions.sync(b);
+      const healB = [regions.cut(a, b), regions.cut(b, c)];
+      await on(a, 'SADD key x');
+      await wait(1000);
+      const healC = regions.cut(a, c);
+      await on(c, 'DEL key');
+      await wait(20);
+      await on(b, 'DEL key');
+      healB[0]?.();
+      await regions
+        .at(a)
+        .until(async () => (await on(a, 'SCARD key')) === 1, 30_000, 'DEL arrives');
       await losePop(a, 'SPOP key');
       await endRequeues();
-      await everywhere('SMEMBERS key', ['x']);
+      healB[1]?.();
+      healC();
+      for (const region of [a, b, c]) await regions.sync(region);
+      await everywhere('SMEMBERS key', []);
     });
+
+    it('do not requeue a deleted element whose writer has a fast clock', async () => {
+      for (const node of [0, 1]) regions.at(a).at(node).offsetMs = 20_000;
+      await on(a, 'SADD key x');
+      await regions.at(b).until(async () => (await on(b, 'SCARD key')) === 1, 30_000, 'x arrives');
+      const heal = regions.cut(a, b);
+      await on(b, 'DEL key');
+      await losePop(a, 'SPOP key');
+      await endRequeues();
+      expect(await on(a, 'SMEMBERS key')).to.deep.equal(['x']);
+      heal();
+      await wait(10_000);
+      await everywhere('SMEMBERS key', []);
+    });
+
+    for (const [action, commands] of Object.entries({
+      'a copy in chunks': [`RPUSH source x ${many}`, 'COPY source key REPLACE'],
+      'a renamed list': ['RPUSH source x y', 'RENAME source key'],
+      'a list of the same transaction': ['MULTI', 'DEL key', 'RPUSH key x y', 'EXEC'],
+    })) {
+      it(`requeue into ${action} that has replaced the key, even twice`, async () => {
+        await on(a, 'RPUSH key old', ...commands);
+        for (const _ of [1, 2]) {
+          await losePop(a, 'LPOP key');
+          await endRequeues();
+          await regions.sync();
+          await everywhere('LINDEX key 0', 'x');
+        }
+      });
+    }
 
     it('restore a score exactly, beside a concurrent increment', async () => {
       await on(a, 'ZADD key 100 x', 'ZINCRBY key 10 x');

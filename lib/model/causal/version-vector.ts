@@ -140,6 +140,11 @@ export function makeVersionVector(dots: readonly Dot[]): VersionVector {
   return vv;
 }
 
+/** Returns 0 for an empty vector. */
+export function newestTimestamp(vv: VersionVector): Timestamp {
+  return Math.max(0, ...vv.map(({ timestamp }) => timestamp));
+}
+
 export function isDot({ actor, timestamp }: Dot): boolean {
   return Number.isInteger(actor) && actor >= 0 && actor <= maxU48 && isTimestamp(timestamp);
 }

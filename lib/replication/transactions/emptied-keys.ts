@@ -18,6 +18,7 @@ import {
   type Actor,
   coversDot,
   joinVectors,
+  newestTimestamp,
   type VersionVector,
 } from '../../model/causal/version-vector.ts';
 import { elementKinds } from '../../storage/engine/element-keys.ts';
@@ -160,10 +161,6 @@ export function withReleasedMarkers({ elements }: StagedRecord, record: Record):
 export function mayHaveLateMarkers({ elements, vv }: StagedRecord): boolean {
   const releasedAt = keyTimeOf({ vv }, 'released');
   return releasedAt > 0 && releasedAt < newestTimestamp(elements);
-}
-
-function newestTimestamp(vv: VersionVector): Timestamp {
-  return Math.max(0, ...vv.map(({ timestamp }) => timestamp));
 }
 
 /**

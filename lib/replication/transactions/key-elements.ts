@@ -470,9 +470,11 @@ export class KeyElements {
 
   #tombstoneOf(dot: Dot, removed: Sibling): Sibling {
     const region = this.#isPopping ? this.#changes.ringOwners()?.ownRegion() : undefined;
-    return region === undefined
-      ? counterTombstone(dot, removed)
-      : createPopTombstone(dot, removed, region, this.#meta);
+    if (region === undefined) return counterTombstone(dot, removed);
+    // Chunks are written before the DEL that makes room for them.
+    const isInChunk = coversDot(this.#collection().snapshots, removed.dot);
+    const installedAt = isInChunk ? this.#meta.visibleSibling?.order : undefined;
+    return createPopTombstone(dot, removed, region, installedAt);
   }
 
   /**

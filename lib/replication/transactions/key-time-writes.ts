@@ -3,7 +3,7 @@
 import { type Timestamp, timestampFromMs } from '../../model/causal/hybrid-clock.ts';
 import { type KeyTime, keyTimeOf, withKeyTime } from '../../model/causal/key-times.ts';
 import type { Record } from '../../model/causal/record.ts';
-import { coversDot, joinVectors } from '../../model/causal/version-vector.ts';
+import { coversDot, joinVectors, newestTimestamp } from '../../model/causal/version-vector.ts';
 import { holdsCollection } from '../../model/causal/visibility.ts';
 import type { Update } from '../../model/strings/update.ts';
 import { latestStringOrder } from '../../storage/records/provisional-mark.ts';
@@ -27,8 +27,16 @@ export function keyTimeFor(
   return mayHavePop ? 'deleted' : undefined;
 }
 
-export function stampKeyTime(staged: StagedRecord, name: KeyTime): Record {
-  return withKeyTime(staged.record, name, nowOf(staged, name));
+export function stampKeyTime(staged: StagedRecord, name: KeyTime, owners: KeyOwnersView): Record {
+  return name === 'deleted' && owners.isLinked()
+    ? withDeleteTime(staged, staged.record)
+    : withKeyTime(staged.record, name, nowOf(staged, name));
+}
+
+/** The time must follow that of every covered element, even if its writer's clock was ahead. */
+function withDeleteTime(staged: StagedRecord, next: Record): Record {
+  const timestamp = Math.max(nowOf(staged, 'deleted'), newestTimestamp(next.vv) + 1);
+  return withKeyTime(next, 'deleted', timestamp);
 }
 
 /** Sets the key times `ended` and `deleted`, where needed, on a write that leaves no collection. */
@@ -39,7 +47,7 @@ export function withEndTimes(
 ): Record {
   if (owners === undefined || holdsCollection(next)) return next;
   const isDelete = owners.isLinked() && coversElements(staged, next);
-  const record = isDelete ? withKeyTime(next, 'deleted', nowOf(staged, 'deleted')) : next;
+  const record = isDelete ? withDeleteTime(staged, next) : next;
   if (!staged.holdsCollection()) return record;
   // A string always needs it, because a partition may have begun without being noticed yet.
   const isString = latestStringOrder(next.siblings) > 0;

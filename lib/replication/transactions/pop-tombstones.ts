@@ -13,7 +13,7 @@ import { timestampBytes, writeTimestamp } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
 import { counterTombstone } from '../../model/causal/counter-writes.ts';
 import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
-import { keyTimeDot, keyTimeOf } from '../../model/causal/key-times.ts';
+import { isKeyTime, keyTimeDot, keyTimeOf } from '../../model/causal/key-times.ts';
 import {
   type Record,
   replaceSibling,
@@ -37,14 +37,19 @@ export interface PopTombstone {
   readonly counter: Counter | undefined;
 }
 
+/**
+ * `installedAt` is the time when the value's chunk took effect, if it is in one. The value keeps its
+ * timestamp even if it has survived a later `DEL`, which then prevents its requeue. A newer timestamp
+ * would also let it survive a `DEL` that has seen it.
+ */
 export function createPopTombstone(
   dot: Dot,
   popped: Sibling,
   region: number,
-  key: KeyVersions,
+  installedAt: Timestamp = 0,
 ): Sibling {
-  // The value has survived every DEL that the pop has seen, even a later one.
-  const timestamp = Math.max(popped.order, keyTimeOf(key, 'deleted') + 1);
+  const requeuedAt = isKeyTime(popped.dot, 'deleted') ? popped.dot.timestamp : 0;
+  const timestamp = Math.max(popped.order, installedAt, requeuedAt);
   const bytes = Buffer.allocUnsafe(timestampOffset + timestampBytes + counterBytes(popped.counter));
   bytes[0] = version;
   bytes[1] = region;

@@ -514,7 +514,7 @@ export class TransactionView implements Coordinator, TransactionChanges, StringC
     const keyTime = keyTimeFor(staged, update, owners);
     const result = this.#updateAny(staged, update, options);
     if (this.isSloppy && update.kind === 'delete') this.#deleteExpiredUnconfirmed(staged);
-    if (keyTime !== undefined) this.change(staged, stampKeyTime(staged, keyTime));
+    if (keyTime !== undefined) this.change(staged, stampKeyTime(staged, keyTime, owners));
     return result;
   }
 

@@ -22,7 +22,7 @@ describe('the tombstone of a pop', () => {
   const added = putCoveringAll(emptyRecord, value);
   const popIn = (region: number): Record => {
     const dot = { actor: 2000 + region, timestamp: 70 };
-    return putCoveringAll(added, createPopTombstone(dot, value, region, emptyRecord));
+    return putCoveringAll(added, createPopTombstone(dot, value, region));
   };
   const requeueIn = (region: number, element: Record): Record => {
     const tombstone = findPopTombstone(element, region, emptyRecord);
