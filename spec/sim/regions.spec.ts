@@ -432,6 +432,7 @@ describe('linked regions', () => {
 
     it('do not requeue a deleted element whose writer has a fast clock', async () => {
       for (const node of [0, 1]) regions.at(a).at(node).offsetMs = 20_000;
+      await wait(1000);
       await on(a, 'SADD key x');
       await regions.at(b).until(async () => (await on(b, 'SCARD key')) === 1, 30_000, 'x arrives');
       const heal = regions.cut(a, b);
