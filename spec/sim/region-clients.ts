@@ -34,6 +34,8 @@ const types = {
 const pops: Readonly<Record<string, string>> = { set: 'SPOP @', zset: 'ZPOPMIN @', list: 'LPOP @' };
 /** docs/developing/queues.md states this limit. */
 const popConfirmationMs = 12;
+/** A lost confirmation is sent again shortly after `request-timeout-ms` (sim-regions.ts). */
+const confirmationResendMs = 1200;
 type TypeName = keyof typeof types;
 const typeNames = Object.keys(types) as TypeName[];
 const counters = {
@@ -63,6 +65,7 @@ function outcomeOf(reply: unknown): Outcome {
 export class RegionClients {
   readonly #random: SeededRandom;
   readonly #nowMs: () => number;
+  readonly #isolations: { region: number; fromMs: number; toMs: number }[] = [];
   readonly #items = new Map<string, Item>();
   /** Strings that are set once, and perhaps deleted. */
   readonly #strings = new Map<string, Item>();
@@ -212,9 +215,26 @@ export class RegionClients {
   /** A node that fails before it has confirmed the delivery of a pop lets the owners requeue it. */
   onNodeFailure(region: number, nodes: readonly number[]): void {
     for (const { write: pop } of this.#pops.filter(({ node }) => nodes.includes(node))) {
-      const isRecent = pop.region === region && pop.atMs >= this.#nowMs() - popConfirmationMs;
-      if (isRecent && pop.outcome === 'acknowledged') pop.outcome = 'uncertain';
+      const isPending = pop.region === region && this.#nowMs() <= this.#confirmedAtMs(pop);
+      if (isPending && pop.outcome === 'acknowledged') pop.outcome = 'uncertain';
     }
+  }
+
+  /** An isolated owner misses the confirmations of pops. Call the result when the isolation ends. */
+  onIsolation(region: number): () => void {
+    const isolation = { region, fromMs: this.#nowMs(), toMs: Number.POSITIVE_INFINITY };
+    this.#isolations.push(isolation);
+    return () => {
+      isolation.toMs = this.#nowMs();
+    };
+  }
+
+  #confirmedAtMs({ atMs, region }: Write): number {
+    const sentAtMs = atMs + popConfirmationMs;
+    const isolation = this.#isolations.find(
+      (one) => one.region === region && one.fromMs <= sentAtMs && atMs <= one.toMs,
+    );
+    return isolation === undefined ? sentAtMs : isolation.toMs + confirmationResendMs;
   }
 
   /** An uncertain removal may have taken any item of the key. */

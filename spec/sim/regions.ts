@@ -257,7 +257,11 @@ class RegionRun {
             ],
       );
       for (const [from = 0, to = 0] of links) ring.cut(from, to);
-      return () => links.map(([from = 0, to = 0]) => ring.heal(from, to));
+      const onEnd = this.#clients.onIsolation(region);
+      return () => {
+        onEnd();
+        for (const [from = 0, to = 0] of links) ring.heal(from, to);
+      };
     }
     if (kind === 'stop') await ring.stop(node);
     else if (kind === 'crash') ring.crash(node, 'process');
