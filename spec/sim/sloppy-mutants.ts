@@ -228,9 +228,9 @@ export const sloppyMutants = [
     spec: 'spec/storage/replica/snapshot-loader.spec.ts',
     edits: [
       {
-        file: 'lib/storage/replica/collections/snapshot-loader.ts',
-        find: '!coversDot(cleared, sibling.dot)',
-        replace: 'true',
+        file: 'lib/storage/records/released-markers.ts',
+        find: ' || coversDot(vv, dot)',
+        replace: '',
       },
     ],
   },
