@@ -18,6 +18,7 @@ import {
   formatUsageRow,
   type ResourceUsage,
   sampleResourceUsage,
+  usageLimit,
   usageTableHeader,
 } from './resource-usage.ts';
 import { sleep } from './sleep.ts';
@@ -41,6 +42,8 @@ const equalTimeoutMs = 60_000;
  */
 const purgeTimeoutMs = 120_000;
 const maxRemainingTombstones = 100;
+/** A counter's last shares are folded after 90 s. Pruning their actors can take two rounds of 100 s. */
+const pruneTimeoutMs = 240_000;
 /** Time allowed for compacting the most recent deletes. */
 const compactedMs = 8000;
 
@@ -99,6 +102,9 @@ export const soakTrial: Trial = {
         (count) => count <= maxRemainingTombstones,
       );
     await until('the tombstones are purged', isPurged, purgeTimeoutMs).catch(() => {});
+    const isPruned = async (): Promise<boolean> =>
+      (await sampleResourceUsage(ring.nodes)).actors <= usageLimit(before, 'actors');
+    await until('the actors are pruned', isPruned, pruneTimeoutMs).catch(() => {});
     await sleep(compactedMs);
     const after = await takeSample('at rest');
     if (isReported) writeFileSync(reportFile, `${lines.join('\n')}\n`);

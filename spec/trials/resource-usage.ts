@@ -75,6 +75,11 @@ function cells(texts: readonly string[]): string {
   return `| ${texts.join(' | ')} |`;
 }
 
+/** Returns the highest value of a metric that counts as stable. */
+export function usageLimit(before: ResourceUsage, title: Title): number {
+  return before[title] * maxGrowthFactor + metrics[title].slack;
+}
+
 export function checkUsageIsStable(
   report: TrialReport,
   before: ResourceUsage,
@@ -83,8 +88,7 @@ export function checkUsageIsStable(
   for (const title of titles) {
     const [from, to] = [before[title], after[title]];
     const found = `${from.toFixed(0)} -> ${to.toFixed(0)}`;
-    const limit = from * maxGrowthFactor + metrics[title].slack;
-    report.check(to <= limit, `${title} is stable`, found);
+    report.check(to <= usageLimit(before, title), `${title} is stable`, found);
   }
 }
 
