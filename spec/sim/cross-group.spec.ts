@@ -1,5 +1,8 @@
 /** Transactions on keys that have no common owner. See also grammar.spec.ts. */
+import { mock } from 'node:test';
 import { expect } from 'chai';
+import { ParticipantMode } from '../../lib/replication/pipeline/modes/participant-mode.ts';
+import { LeafCheck } from '../../lib/replication/reads/leaf-checks.ts';
 import { simulateSeed } from './kinds.ts';
 import type { CommandArg } from './sim-connection.ts';
 import { SimRing } from './sim-ring.ts';
@@ -133,6 +136,24 @@ describe('cross-group transactions', () => {
       });
     });
   }
+
+  it('compare each key with a quorum once, however many time slices its participant needs', async () => {
+    const ring = await new SimRing(81, { nodes }).bootstrap();
+    const commands = Array.from({ length: 1000 }, (_, at) => `HINCRBY word:${at} spam 1`);
+    // Simulated work takes no time, so each key is made to use a tenth of a slice.
+    let workedMs = 0;
+    mock.method(ParticipantMode.prototype, 'nowMs', () => ring.time.nowMs + workedMs++);
+    const slices = mock.method(ParticipantMode.prototype, 'onSliceEnded').mock;
+    const executions = mock.method(ParticipantMode.prototype, 'stageRows').mock;
+    const checks = mock.method(LeafCheck.prototype, 'start').mock;
+    try {
+      expect(await exec(ring, 0, commands)).to.deep.equal(commands.map(() => 1));
+      expect(slices.callCount()).to.be.above(100);
+      expect(checks.callCount()).to.equal(executions.callCount());
+    } finally {
+      mock.restoreAll();
+    }
+  });
 
   it('write nothing if a key has lost its quorum', async () => {
     const ring = await new SimRing(82, { nodes }).bootstrap();

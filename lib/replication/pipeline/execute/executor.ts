@@ -42,6 +42,8 @@ export interface ExecuteRules {
   nowMs(): number;
   /** True if the request must stay behind an earlier one in its batch that has not committed. */
   mustWait(records: LoadedRecords, request: WriteRequest): boolean;
+  /** Called when a request that has been loaded is deferred because the time slice has ended. */
+  onSliceEnded?(records: LoadedRecords, request: WriteRequest): void;
   /** True if an earlier request of the same sender has failed here, and will be sent again. */
   overtakesEarlier(request: WriteRequest): boolean;
   /** True if the request may have been retried on another node (rule: no stale execution). */
@@ -107,7 +109,10 @@ export class Executor {
       if (!request.isPending || request.hasExecuted) continue;
       if (at > 0) nowMs = rules.nowMs();
       let execution: Execution | undefined;
-      if (nowMs > endAtMs || rules.mustWait(records, request)) batch.defer(request);
+      if (nowMs > endAtMs) {
+        rules.onSliceEnded?.(records, request);
+        batch.defer(request);
+      } else if (rules.mustWait(records, request)) batch.defer(request);
       else if (records.isSpeculative) execution = this.#run(records, request, undefined);
       else if (request.isOverdue(nowMs)) request.fail(requestTimeoutError());
       else if (rules.overtakesEarlier(request)) request.fail(new NotCoordinator());

@@ -23,6 +23,11 @@ export class ParticipantMode extends DirectMode {
     return false;
   }
 
+  /** The lease keeps the key current, so the next batch need not compare it with a quorum again. */
+  onSliceEnded(records: LoadedRecords, request: WriteRequest): void {
+    request.isCurrent = !records.isSpeculative && records.areLocal(request);
+  }
+
   /** The commit that follows has no rows. It waits until the records that were read are replicated. */
   override stageRows(
     records: LoadedRecords,

@@ -145,6 +145,8 @@ class Participation implements BatchOwner, LeaseUse {
   readonly #rows = new Map<string, readonly StagedRow[]>();
   #waiting: WriteRequest[] = [];
   #isBusy = false;
+  /** Every batch loads all its keys, so it should not hold many more than fit into its time slice. */
+  #maxBatchSize = Number.POSITIVE_INFINITY;
 
   constructor(
     deps: ParticipantServiceDeps,
@@ -180,7 +182,10 @@ class Participation implements BatchOwner, LeaseUse {
     return outcome;
   }
 
-  onBatchDone({ deferred = [], resumeAfter }: Batch): void {
+  onBatchDone({ deferred = [], requests, resumeAfter }: Batch): void {
+    const executed = requests.length - deferred.length;
+    const isSliced = executed > 0 && deferred.length > 0;
+    this.#maxBatchSize = isSliced ? executed : 2 * this.#maxBatchSize;
     if (deferred.length > 0) this.#waiting = [...deferred, ...this.#waiting];
     if (this.#waiting.length === 0) this.#isBusy = false;
     else if (isPromise(resumeAfter)) void resumeAfter.then(this.#runNext);
@@ -192,7 +197,8 @@ class Participation implements BatchOwner, LeaseUse {
       for (const request of this.#waiting.splice(0)) request.fail(new NotCoordinator());
     this.#isBusy = this.#waiting.length > 0;
     if (!this.#isBusy) return;
-    const batch = new Batch(this.#waiting.splice(0, nextBatchSize(this.#waiting)), this);
+    const size = Math.min(nextBatchSize(this.#waiting), this.#maxBatchSize);
+    const batch = new Batch(this.#waiting.splice(0, size), this);
     batch.beganAtMs = this.#deps.system.clock.monotonicMs();
     batch.nowMs = this.#nowMs;
     this.#pipeline.onLocked(batch);
