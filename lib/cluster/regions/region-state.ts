@@ -71,7 +71,7 @@ export class RegionState {
     return this.#others.length > 0 || !this.isFilled;
   }
 
-  /** When all members are assumed to have learned that the ring is linked. Undefined if it is not. */
+  /** The time from which every member is assumed to know of another region, if there is one. */
   get linkedSinceMs(): number | undefined {
     const [, second] = currentRegions(this.table);
     return second && second.admittedAtMs + tableSpreadMs;

@@ -14,11 +14,14 @@ const reservedActors = {
   superseded: 16,
   /** A node that held the key's collection removed it. */
   ended: 17,
-  /** A client deleted the key without reading it, or a write in a linked ring covered its elements. */
+  /**
+   * The latest `DEL` that cancels pending requeues. In a linked ring, any write that removes all elements
+   * with a single tombstone also sets it.
+   */
   deleted: 18,
   /** Sloppy writes to the collection were resolved. */
   resolved: 19,
-  /** A linked ring emptied a base snapshot, so earlier override markers are no longer needed. */
+  /** `chunkOverride` markers up to this time are obsolete, because their chunks have been deleted. */
   released: 20,
 } as const;
 export type KeyTime = keyof typeof reservedActors;

@@ -19,7 +19,7 @@ const headerBytes = 9;
 const sortBytesPerEntry = 24;
 const elementsPerStep = 500;
 
-/** Merges two values of one name. The result overwrites `later` in place, so their lengths must match. */
+/** Combines the values of an element that is added twice. The result must be as long as `later`. */
 export type CombineValues = (earlier: string, later: string) => string;
 
 export class BulkInsert {
@@ -132,7 +132,10 @@ export class BulkInsert {
     }
   }
 
-  /** Returns entry offsets in tree order, omitting superseded entries and those without a sort key. */
+  /**
+   * Sorts the buffered entries for one index, and returns their offsets. Entries that were overwritten, or
+   * that do not belong in this index, are left out.
+   */
   *#sort(
     format: TreeFormat,
     sortKeyOf: (value: string) => string | undefined,

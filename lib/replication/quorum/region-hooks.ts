@@ -9,7 +9,7 @@ export interface RegionHooks {
   isLinked(): boolean;
   /** This region's number, or undefined if the ring has never been linked. */
   ownNumber(): number | undefined;
-  /** When all members are assumed to have learned that the ring is linked. Infinity if it is not. */
+  /** The time from which every member is assumed to know of another region, or infinity if there is none. */
   linkedSince(): Timestamp;
   /** Every acknowledged write of another region up to this timestamp has arrived (rule: region gaps). */
   gaplessUpTo(): Timestamp;

@@ -38,7 +38,7 @@ export interface KeyOwnersView {
   isLinked(): boolean;
   /** This region's number, or undefined if the ring has never been linked. */
   ownRegion(): number | undefined;
-  /** When all members are assumed to have learned that the ring is linked. Infinity if it is not. */
+  /** The time from which every member is assumed to know of another region, or infinity if there is none. */
   linkedSince(): Timestamp;
   /** In a linked ring, a quorum has every acknowledged write up to this timestamp (rule: region gaps). */
   gaplessUpTo(recordKey: RecordKey): Timestamp;
@@ -150,14 +150,20 @@ export function createOwnElementsTombstone(
   return snapshots.length === 0 ? tombstone : withReleasedMarkers(meta, tombstone);
 }
 
-/** Releases the override markers of all element rows seen so far (released-markers.ts). */
+/**
+ * Advances the key time `released` past all known element writes, which allows replicas to remove the
+ * `chunkOverride` markers from those rows (released-markers.ts).
+ */
 export function withReleasedMarkers({ elements }: StagedRecord, record: Record): Record {
   // The time always advances, because that distinguishes this write from a DEL (key-time-writes.ts).
   const timestamp = Math.max(newestTimestamp(elements), keyTimeOf(record, 'released') + 1);
   return withKeyTime(record, 'released', timestamp);
 }
 
-/** True if the key has released some markers, but may have later ones from another region. */
+/**
+ * True if elements were written after the key time `released`. Another region may have removed them
+ * concurrently, and their rows cannot be purged until that time is advanced.
+ */
 export function mayHaveLateMarkers({ elements, vv }: StagedRecord): boolean {
   const releasedAt = keyTimeOf({ vv }, 'released');
   return releasedAt > 0 && releasedAt < newestTimestamp(elements);

@@ -471,7 +471,8 @@ export class KeyElements {
   #tombstoneOf(dot: Dot, removed: Sibling): Sibling {
     const region = this.#isPopping ? this.#changes.ringOwners()?.ownRegion() : undefined;
     if (region === undefined) return counterTombstone(dot, removed);
-    // Chunks are written before the DEL that makes room for them.
+    // COPY and RENAME write the chunks first and then delete the old value. With the timestamp of its
+    // chunk, a requeued element would appear to precede that DEL.
     const isInChunk = coversDot(this.#collection().snapshots, removed.dot);
     const installedAt = isInChunk ? this.#meta.visibleSibling?.order : undefined;
     return createPopTombstone(dot, removed, region, installedAt);
