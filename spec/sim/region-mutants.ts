@@ -86,8 +86,23 @@ export const regionMutants: readonly Mutant[] = [
   ]),
   mutant('requeue-outruns-del', 'an element from a fast clock is requeued despite a DEL', [
     'replication/transactions/key-time-writes.ts',
-    'newestTimestamp(next.vv) + 1',
+    'endOfRequeueWindow(newestTimestamp(next.vv))',
     '0',
+  ]),
+  mutant('requeue-after-del-tick', 'a DEL covers only the first requeues of an element', [
+    'replication/transactions/key-time-writes.ts',
+    'endOfRequeueWindow(newestTimestamp(next.vv))',
+    'newestTimestamp(next.vv) + 1',
+  ]),
+  mutant('requeue-beyond-window', 'enough requeues let an element survive a DEL', [
+    popTombstones,
+    'if (tick > windowEnd) return undefined;',
+    '',
+  ]),
+  mutant('requeue-in-del-window', 'a write just after a DEL is not requeued', [
+    'replication/transactions/key-time-writes.ts',
+    'staged.stored.advanceClockTo?.(ownWindowEnd);',
+    '',
   ]),
   mutant('requeue-after-removal', 'a requeue ignores a later write to the same member', [
     popTombstones,

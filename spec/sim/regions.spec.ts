@@ -6,6 +6,7 @@ import { failedPeerCall } from '../../lib/cluster/transport/dialler.ts';
 import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import { decodeBatch, encodeBatch } from '../../lib/replication/regions/record-messages.ts';
 import type { CommittedRecord } from '../../lib/replication/replicator/commit-messages.ts';
+import { maxRequeues } from '../../lib/replication/transactions/pop-tombstones.ts';
 import { briefPlan, simulateRegions } from './regions.ts';
 import { regionGraceMs, SimRegions, type SimRegionsOptions } from './sim-regions.ts';
 import { SimStorage } from './sim-storage.ts';
@@ -444,6 +445,58 @@ describe('linked regions', () => {
       await wait(10_000);
       await everywhere('SMEMBERS key', []);
     });
+
+    /** Loses pops until the element is no longer requeued, or `limit` times. Returns the number of requeues. */
+    const requeueRepeatedly = async (limit: number) => {
+      for (let count = 0; count < limit; count += 1) {
+        await losePop(a, 'LPOP key');
+        await endRequeues();
+        if ((await on(a, 'LINDEX key 0')) !== 'x') return count;
+      }
+      return limit;
+    };
+
+    it("do not let repeated requeues outlive a DEL that is behind the writer's clock", async () => {
+      for (const limit of [maxRequeues, maxRequeues + 1]) {
+        await link([2, 1]);
+        for (const node of [0, 1]) regions.at(a).at(node).offsetMs = 5000;
+        await wait(1000);
+        await on(a, 'RPUSH key x');
+        await regions.at(b).until(async () => (await on(b, 'LLEN key')) === 1, 30_000, 'x arrives');
+        const heal = regions.cut(a, b);
+        await on(b, 'DEL key');
+        expect(await requeueRepeatedly(limit)).to.equal(maxRequeues);
+        heal();
+        await wait(20_000);
+        await everywhere('LRANGE key 0 -1', []);
+      }
+    });
+
+    it('do not let repeated requeues outlive a DEL in the millisecond of the write', async () => {
+      await link([2, 1]);
+      // A clock that is set back issues consecutive ticks, as it does within one millisecond.
+      await on(b, 'SET other 1');
+      regions.at(b).at(0).offsetMs = -900;
+      await on(b, 'RPUSH key x');
+      await regions.at(a).until(async () => (await on(a, 'LLEN key')) === 1, 500, 'x arrives');
+      const heal = regions.cut(a, b);
+      await on(b, 'DEL key');
+      regions.at(b).at(0).offsetMs = 0;
+      expect(await requeueRepeatedly(maxRequeues)).to.equal(maxRequeues);
+      heal();
+      await regions.sync(b);
+      await everywhere('LRANGE key 0 -1', []);
+    });
+
+    for (const [form, commands] of Object.entries({
+      'an element': ['MULTI', 'DEL key', 'RPUSH key x y', 'EXEC'],
+      'an element in chunks': [`RPUSH source x ${many}`, 'COPY source key REPLACE'],
+    })) {
+      it(`requeue ${form} that directly follows a DEL as often as any other`, async () => {
+        await on(a, 'RPUSH key old', ...commands);
+        expect(await requeueRepeatedly(maxRequeues + 1)).to.equal(maxRequeues);
+      });
+    }
 
     for (const [action, commands] of Object.entries({
       'a copy in chunks': [`RPUSH source x ${many}`, 'COPY source key REPLACE'],

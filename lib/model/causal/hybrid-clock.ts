@@ -92,8 +92,8 @@ export class HybridClock {
   }
 
   /**
-   * Advances the clock without the skew limit. Used for a flush, whose timestamp all later writes
-   * must exceed.
+   * Advances the clock without the skew limit. Used for a timestamp that all later writes must
+   * exceed, such as that of a flush.
    */
   advanceTo(timestamp: Timestamp): void {
     assert(Number.isSafeInteger(timestamp), 'timestamp must be a safe integer');

@@ -750,8 +750,9 @@ export class KeyElements {
   }
 
   #undoPop(staged: StagedRecord, name: string, value: string, tombstone: PopTombstone): boolean {
-    if (keyTimeOf(this.#meta, 'deleted') >= tombstone.timestamp) return false;
-    const { vv, siblings } = undoPop(staged.record, tombstone, fromMapKeyPooled(value));
+    const restored = undoPop(staged.record, this.#meta, tombstone, fromMapKeyPooled(value));
+    if (restored === undefined) return false;
+    const { vv, siblings } = restored;
     const shown = visibleElementValue(this.#meta.vv, { vv, siblings });
     // Give the recreated key the value's original timestamp, so that a concurrent SET still wins.
     if (shown !== undefined && (!this.#isLive() || this.#isLiveButEmpty()))

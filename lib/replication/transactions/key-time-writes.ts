@@ -10,6 +10,7 @@ import { latestStringOrder } from '../../storage/records/provisional-mark.ts';
 import type { StagedRecord } from '../../storage/replica/staged-record.ts';
 import { isBlindSet } from '../operations/update-core.ts';
 import type { KeyOwnersView } from './emptied-keys.ts';
+import { endOfRequeueWindow } from './pop-tombstones.ts';
 
 /** Returns the time that a client's update must leave, if any. Call this before the update. */
 export function keyTimeFor(
@@ -33,9 +34,14 @@ export function stampKeyTime(staged: StagedRecord, name: KeyTime, owners: KeyOwn
     : withKeyTime(staged.record, name, nowOf(staged, name));
 }
 
-/** The time must follow that of every covered element, even if its writer's clock was ahead. */
+/**
+ * The time must cover every requeue of the covered elements, even if their writer's clock was ahead. This
+ * node's later writes begin a new window, so that they can be requeued.
+ */
 function withDeleteTime(staged: StagedRecord, next: Record): Record {
-  const timestamp = Math.max(nowOf(staged, 'deleted'), newestTimestamp(next.vv) + 1);
+  const ownWindowEnd = endOfRequeueWindow(nowOf(staged, 'deleted'));
+  staged.stored.advanceClockTo?.(ownWindowEnd);
+  const timestamp = Math.max(ownWindowEnd, endOfRequeueWindow(newestTimestamp(next.vv)));
   return withKeyTime(next, 'deleted', timestamp);
 }
 

@@ -3,6 +3,10 @@
  * requeues between regions). Every removal leaves a tombstone for the value that it saw. A requeue
  * replaces only the tombstone of its own pop, so any other one still hides the value.
  *
+ * A `DEL` leaves no such tombstones, so it must cover every dot that a requeue may still use. Timestamps
+ * are therefore divided into windows of `maxRequeues` ticks. The requeues of a value take successive
+ * ticks of the window in which it was written, and a `DEL` takes the last tick of a window.
+ *
  * The tombstone of a pop holds what is needed to restore the value as it was:
  *
  *   u8 version (1) | u8 region number | timestamp of the restored value | counter (counter-codec.ts)
@@ -26,13 +30,15 @@ import { counterBytes, readCounter, writeCounter } from '../../model/counters/co
 
 const version = 1;
 const timestampOffset = 2;
+/** Each `DEL` skips up to this many ticks, so a larger number would let a busy node's clock run ahead. */
+export const maxRequeues = 32;
 
 type KeyVersions = Pick<Record, 'vv'>;
 
 export interface PopTombstone {
   readonly sibling: Sibling;
   readonly region: number;
-  /** The timestamp of the requeued value. A `DEL` of the key at or after it supersedes that value. */
+  /** The timestamp of the popped value. A `DEL` of the key at or after it prevents the requeue. */
   readonly timestamp: Timestamp;
   readonly counter: Counter | undefined;
 }
@@ -86,14 +92,32 @@ export function mayRequeueWithoutTombstone(
 }
 
 /**
- * Returns the element's record with the value in place of the pop's tombstone. The value's dot belongs
- * to the key time `deleted`, so a `DEL` that has not seen the requeue still supersedes it.
+ * Returns the element's record with the value in place of the pop's tombstone, or undefined if the key
+ * has been deleted since the value was written, or its window is used up. The value's dot belongs to the
+ * key time `deleted`, so a `DEL` that has not seen the requeue still supersedes it.
  */
-export function undoPop(element: Record, tombstone: PopTombstone, bytes: Buffer): Record {
-  const { counter, sibling, timestamp } = tombstone;
-  const dot = keyTimeDot('deleted', Math.max(timestamp, keyTimeOf(element, 'deleted') + 1));
+export function undoPop(
+  element: Record,
+  key: KeyVersions,
+  { counter, sibling, timestamp }: PopTombstone,
+  bytes: Buffer,
+): Record | undefined {
+  const deletedAt = keyTimeOf(key, 'deleted');
+  if (deletedAt >= timestamp) return undefined;
+  const windowEnd = endOfRequeueWindow(timestamp);
+  // A key time that precedes the value within its window must also precede the requeue.
+  const supersededAt = Math.min(keyTimeOf(key, 'superseded'), timestamp - 1);
+  const requeuedAt = keyTimeOf(element, 'deleted');
+  const tick = Math.max(windowEnd - maxRequeues, deletedAt, supersededAt, requeuedAt) + 1;
+  if (tick > windowEnd) return undefined;
+  const dot = keyTimeDot('deleted', tick);
   const value = { dot, order: sibling.order, kind: siblingKind.value, expireAtMs: 0, bytes };
   return replaceSibling(element, sibling.dot, counter ? { ...value, counter } : value);
+}
+
+/** Returns the last tick that a requeue may use for a value with this timestamp. */
+export function endOfRequeueWindow(timestamp: Timestamp): Timestamp {
+  return timestamp - (timestamp % maxRequeues) + maxRequeues - 1;
 }
 
 function activeTombstones({ siblings }: Record, { vv }: KeyVersions): readonly Sibling[] {

@@ -177,6 +177,11 @@ export class CurrentRow extends LazyRecord implements CurrentRecord {
     return this.issueFor(this, context);
   }
 
+  /** Makes all later dots of this node follow the timestamp. */
+  advanceClockTo(timestamp: Timestamp): void {
+    this.#dotSource.clock.advanceTo(timestamp);
+  }
+
   /** Allocates a dot for an element of this key, whose version vector is `vv`. */
   issueElementDot(vv: VersionVector): Dot {
     const { clock, elementActors, wallClock } = this.#dotSource;

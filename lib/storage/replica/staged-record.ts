@@ -39,6 +39,7 @@ export interface StoredKey extends CurrentRecord {
   readonly soleDot?: Dot | undefined;
   readonly flushTimestamp?: Timestamp;
   retireActors?(): void;
+  advanceClockTo?(timestamp: Timestamp): void;
   issueElementDot?(vv: VersionVector): Dot;
   issueFor(current: Pick<CurrentRecord, 'vv' | 'record'>, context: VersionVector): Dot;
 }
