@@ -76,16 +76,17 @@ interface OpenState {
 export class BufferedStorage implements Storage {
   readonly files: DataFiles;
   readonly #engine: ReopeningEngine;
-  readonly #system: Pick<System, 'timers' | 'hashes' | 'random'>;
+  readonly #system: Pick<System, 'clock' | 'timers' | 'hashes' | 'random'>;
   readonly #bufferBytes: number;
   #state: OpenState | undefined;
   /** The batch that is being written, if there is one. */
   #writing: Promise<void> | undefined;
   #idleTimer: Timer | undefined;
+  #writtenAtMs = 0;
 
   constructor(
     engine: StorageEngine,
-    system: Pick<System, 'timers' | 'hashes' | 'random'>,
+    system: Pick<System, 'clock' | 'timers' | 'hashes' | 'random'>,
     {
       bufferBytes = defaultBufferBytes,
       maxManifestBytes = defaultMaxManifestBytes,
@@ -332,19 +333,23 @@ export class BufferedStorage implements Storage {
     buffer.publish();
     if (buffer.usedBytes > this.#bufferBytes * highWaterShare)
       flusher.flushDownTo(this.#bufferBytes * lowWaterShare);
-    this.#idleTimer ??= this.#flushIfIdle(buffer.end);
+    this.#writtenAtMs = this.#system.clock.monotonicMs();
+    this.#idleTimer ??= this.#flushIfIdle(buffer.end, idleMs);
   }
 
-  #flushIfIdle(end: number): Timer {
-    return this.#system.timers.after(idleMs, () => {
+  /** Checks after `delayMs` how much has been written since the buffer ended at `end`. */
+  #flushIfIdle(end: number, delayMs: number): Timer {
+    const { clock, timers } = this.#system;
+    return timers.after(delayMs, () => {
       this.#idleTimer = undefined;
       if (this.#state === undefined) return;
       const { buffer, flusher } = this.#state;
-      const isSlow = buffer.end - end < this.#bufferBytes * slowShare;
+      const isSlow = buffer.end - end < (this.#bufferBytes * slowShare * delayMs) / idleMs;
       if (buffer.end === end) flusher.flushDownTo(0);
       else {
         if (isSlow) flusher.flushDownTo(this.#bufferBytes * retainedShare);
-        this.#idleTimer = this.#flushIfIdle(buffer.end);
+        const untilIdleMs = Math.ceil(this.#writtenAtMs + idleMs - clock.monotonicMs());
+        this.#idleTimer = this.#flushIfIdle(buffer.end, Math.max(1, untilIdleMs));
       }
     });
   }
