@@ -16,6 +16,18 @@ export const crossGroupMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'cross-group-compares-again',
+    why: 'a participant compares its keys with a quorum again after every time slice',
+    spec: 'spec/sim/cross-group.spec.ts',
+    edits: [
+      {
+        file: 'lib/replication/pipeline/modes/participant-mode.ts',
+        find: '!records.isSpeculative && records.areLocal(request)',
+        replace: 'false',
+      },
+    ],
+  },
+  {
     name: 'cross-group-keeps-results',
     why: 'remote results are reused under a later lease',
     only: 'cross-group',

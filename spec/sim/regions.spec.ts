@@ -1,5 +1,6 @@
 /** The rules that link regions, one directed scenario each. regions.ts runs them under random faults. */
 
+import { readFileSync } from 'node:fs';
 import { expect } from 'chai';
 import { linkKinds } from '../../lib/cluster/regions/link-messages.ts';
 import { failedPeerCall } from '../../lib/cluster/transport/dialler.ts';
@@ -10,8 +11,16 @@ import { maxRequeues } from '../../lib/replication/transactions/pop-tombstones.t
 import { briefPlan, simulateRegions } from './regions.ts';
 import { regionGraceMs, SimRegions, type SimRegionsOptions } from './sim-regions.ts';
 import { SimStorage } from './sim-storage.ts';
+import { describeUnlinkedRows } from './unlinked-forms.ts';
 
 const [a, b, c] = [0, 1, 2];
+
+describe('a ring without regions', () => {
+  it('stores the same rows as before regions existed', async () => {
+    const before = readFileSync(new URL('../fixtures/unlinked-rows.txt', import.meta.url), 'utf8');
+    expect(await describeUnlinkedRows()).to.deep.equal(before.trim().split('\n'));
+  });
+});
 
 describe('linked regions', () => {
   let regions: SimRegions;
