@@ -26,7 +26,7 @@ const runsPerCase = parsePositive('runs', values.runs);
 const factor = 10;
 const pipelineDepth = 200;
 const probeIntervalMs = 10;
-/** A node checks every second for a second without writes, and then flushes its write buffer. */
+/** A node flushes its write buffer after a second without writes. This also leaves time for the flush. */
 const flushDelayMs = 2200;
 const samplePeriodMs = 200;
 const idleSamples = 7;

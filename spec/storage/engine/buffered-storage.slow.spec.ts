@@ -71,25 +71,6 @@ describe('BufferedStorage reads of recent writes', () => {
     await run(storage.close());
   });
 
-  it('flushes the buffer one second after the last write', async () => {
-    const time = new VirtualTime(7);
-    const disk = new SimStorage(time.timers(), time.random);
-    const storage = new BufferedStorage(
-      disk,
-      time.system(() => true),
-    );
-    const key = Buffer.from('a');
-    await time.run(storage.open());
-    for (const pauseMs of [100, 900]) {
-      await time.run(storage.batch([{ key, row: Buffer.from('1') }], false));
-      await time.advance(pauseMs);
-    }
-    expect(storage.recent(key)?.toString()).to.equal('1');
-    await time.advance(300);
-    expect(storage.recent(key)).to.equal(undefined);
-    await time.run(storage.close());
-  });
-
   it('leaves buffered elements out of a scan of keys', async () => {
     const { storage, run } = await simHarness();
     const meta = dataKey({ slot: 1, hash32: 7, db: 0 }, Buffer.from('k'));

@@ -28,6 +28,15 @@ describe('the write buffer under little load', () => {
     expect(isFlushed()).to.equal(true);
   });
 
+  it('counts that second from the last write', async () => {
+    await harness.time.advance(100);
+    await harness.run(harness.writer.write('other', 'value'));
+    await harness.time.advance(950);
+    expect(isFlushed()).to.equal(false);
+    await harness.time.advance(250);
+    expect(isFlushed()).to.equal(true);
+  });
+
   it('is flushed during slow writes down to its newest quarter', async () => {
     await writeSlowly(19);
     expect(isFlushed()).to.equal(false);
