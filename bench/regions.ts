@@ -2,7 +2,10 @@
  * Measures what a link costs two regions of three local nodes that are 80 ms apart: the latency of
  * commands, the delay until the other region shows a write, the CPU time of a job, and the time to fill.
  *
- *   npm run bench:regions -- [--parts latency,jobs,fill] [--seconds n] [--rate n] [--keys n] [--report]
+ *   npm run bench:regions -- [--parts latency,jobs,fill] [--rounds n] [--seconds n] [--rate n] [--keys n]
+ *                           [--region 1|2] [--report]
+ *
+ * `--region 2` measures the latency in the region that joined, instead of the one that admitted it.
  */
 
 import { copyFileSync } from 'node:fs';
@@ -13,8 +16,9 @@ import { fillSource } from '../spec/support/import-source.ts';
 import { RequestStream } from '../spec/support/open-loop-load.ts';
 import { RegionProcesses } from '../spec/support/region-processes.ts';
 import { RingProcess } from '../spec/support/ring-process.ts';
-import { parseOptions } from '../spec/support/script-options.ts';
+import { exitWithUsageError, parseOptions } from '../spec/support/script-options.ts';
 import { createTempDirectory, RealRedis } from '../spec/support/server-process.ts';
+import type { LinkCondition } from '../spec/trials/peer-links.ts';
 import { type JobQueue, openBullMq } from './job-queues.ts';
 import { parsePositive } from './options.ts';
 import { cpuMicros, waitUntilIdle } from './processes.ts';
@@ -26,12 +30,17 @@ const { values } = parseOptions(import.meta.url, {
   seconds: { type: 'string', default: '5' },
   rate: { type: 'string', default: '500' },
   keys: { type: 'string', default: '100000' },
+  rounds: { type: 'string', default: '7' },
+  region: { type: 'string', default: '1' },
   ...reportOption,
 });
 const seconds = parsePositive('seconds', values.seconds);
 const rate = parsePositive('rate', values.rate);
 const keys = parsePositive('keys', values.keys);
-const rounds = 7;
+if (!['1', '2'].includes(values.region)) exitWithUsageError('--region must be 1 or 2');
+const rounds = parsePositive('rounds', values.rounds);
+/** The first replies after a pause are slower, and are not sampled. */
+const leadInMs = 1000;
 const jobsPerNode = 400;
 const warmUpJobsPerNode = 1500;
 const settleMs = 1200;
@@ -72,12 +81,14 @@ async function warmUp(ring: RingProcess): Promise<void> {
 /** Returns the p99 of each command under an open-loop load. */
 async function measureP99(ring: RingProcess): Promise<readonly number[]> {
   const samples = senders.map((): number[] => []);
+  const sampledFromMs = performance.now() + leadInMs;
   const stream = new RequestStream(rate, async (index) => {
     const startMs = performance.now();
     await send(ring, index);
-    samples[index % senders.length]?.push(performance.now() - startMs);
+    if (startMs >= sampledFromMs)
+      samples[index % senders.length]?.push(performance.now() - startMs);
   });
-  await delay(1000 * seconds);
+  await delay(leadInMs + 1000 * seconds);
   await stream.stop();
   return samples.map((times) => quantile(times, 0.99));
 }
@@ -100,23 +111,28 @@ async function measureVisibility(from: RingProcess, to: RingProcess): Promise<vo
 
 /** Alternates between the rings, so that a noisy moment affects all cases alike. */
 async function latency(regions: RegionProcesses, unlinked: RingProcess): Promise<void> {
-  const [first, second] = regions.rings as [RingProcess, RingProcess];
+  const rings = values.region === '1' ? regions.rings : regions.rings.toReversed();
+  const [first, second] = rings as [RingProcess, RingProcess];
   for (const ring of [unlinked, first]) await warmUp(ring);
-  const cases = [['Unlinked ring', undefined], ...Object.entries(links)] as const;
-  const results = cases.map((): (readonly number[])[] => []);
+  const results = new Map<string, (readonly number[])[]>();
+  const measure = async (name: string, ring: RingProcess, link: LinkCondition): Promise<void> => {
+    await regions.sync(syncTimeoutMs);
+    // The repair after a slow or cut link would otherwise delay the next case.
+    await waitUntilIdle(pidsOf(unlinked, ...regions.rings));
+    regions.set(link);
+    results.set(name, [...(results.get(name) ?? []), await measureP99(ring)]);
+    regions.set(up);
+  };
   for (let round = 0; round < rounds; round += 1) {
-    for (const [at, [, link]] of cases.entries()) {
-      await regions.sync(syncTimeoutMs);
-      // The repair after a slow or cut link would otherwise delay the next case.
-      await waitUntilIdle(pidsOf(unlinked, ...regions.rings));
-      regions.set(link ?? up);
-      results[at]?.push(await measureP99(link === undefined ? unlinked : first));
-      regions.set(up);
+    // A ring answers more slowly after a long pause, so both get the same share of the load.
+    for (const [name, link] of Object.entries(links)) {
+      await measure('Unlinked ring', unlinked, up);
+      await measure(name, first, link);
     }
   }
   const table = new ResultTable('regions-latency', ['p99 (ms)', ...Object.keys(commands)]);
-  for (const [at, [name]] of cases.entries()) {
-    const p99Of = (command: number) => median((results[at] ?? []).map((run) => run[command] ?? 0));
+  for (const [name, runs] of results) {
+    const p99Of = (command: number) => median(runs.map((run) => run[command] ?? 0));
     table.add(name, ...senders.map((_, command) => formatNumber(p99Of(command), 1)));
   }
   table.finish(values);
