@@ -58,14 +58,16 @@ for (const nodes of [1, 3]) {
     if (nodes > 1) {
       it('is not reported as absent while its member is marked down', async () => {
         let reply: unknown;
-        // A script that another node has forwarded would be retried on the next owner.
         await ring().waitUntilAllUp();
-        const [coordinator = ''] = await ring().node(0).ownersOf('key');
-        const busy = ring().nodes.findIndex(({ name }) => coordinator.startsWith(name));
-        const other = (busy + 1) % nodes;
-        const running = send(connect(busy), 'EVAL', 'while true do end', 1, 'key');
+        const [busy, other] = [0, 1];
+        // The script's own request must outlast the pause, however long the others need to notice it.
+        const timeout = 'request-timeout-ms';
+        const [, usualTimeout] = (await send(connect(busy), 'CONFIG', 'GET', timeout)) as string[];
+        expect(await send(connect(busy), 'CONFIG', 'SET', timeout, 60_000)).to.equal('OK');
+        // A script without keys runs where it is sent. One with keys would follow their coordinator.
+        const running = send(connect(busy), 'EVAL', 'while true do end', 0);
         void running.then((text) => (reply = text));
-        await busyClient();
+        expect((await busyClient()).options.port).to.equal(ring().node(busy).port);
         const killer = connect(other);
         let whileDown: unknown;
         await ring().node(busy).kill('SIGSTOP');
@@ -73,7 +75,7 @@ for (const nodes of [1, 3]) {
           await until('the member is marked down', async () => {
             const members = await ring().node(other).members();
             return members.some(
-              ({ name, state }) => coordinator.startsWith(name) && state === 'down',
+              ({ name, state }) => name === ring().node(busy).name && state === 'down',
             );
           });
           whileDown = await send(killer, 'SCRIPT', 'KILL');
@@ -83,6 +85,7 @@ for (const nodes of [1, 3]) {
             await send(killer, 'SCRIPT', 'KILL');
             return reply !== undefined;
           });
+          await send(connect(busy), 'CONFIG', 'SET', timeout, `${usualTimeout}`);
           await ring().waitUntilAllUp();
         }
         // The link to a silent member is closed after a few seconds.

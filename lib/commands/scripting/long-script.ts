@@ -22,7 +22,7 @@ import { currentTransaction } from '../transactions/atomic-handler.ts';
 const sliceMs = 50;
 const slicePauseMs = 5;
 /** A script overruns its time slice while it is inside `pcall`, a coroutine or a slow command. */
-const maxSliceMs = 1000;
+const maxOverrunMs = 1000;
 const limitGrowth = 4;
 const minLimitMs = 1000;
 /** Gives a client that has just received BUSY the time to send SCRIPT KILL. */
@@ -43,6 +43,11 @@ export interface ObservedRun extends ScriptRun {
 
 export interface RunLimits {
   readonly limitMs: number;
+  /**
+   * The length of a slice. `limitMs` then counts from the first check after the slice has ended, so that
+   * a pause of the process is not mistaken for a script that cannot be suspended.
+   */
+  readonly sliceMs?: number;
   readonly mayUseData: boolean;
   /** Shared by the slices of one run. */
   readonly memory?: ScriptMemoryMonitor;
@@ -98,7 +103,7 @@ export class LongScript implements BusyScript {
     const resumable = this.#resumable;
     if (resumable !== undefined) {
       const mayUseData = !this.#sliced.hasWritten;
-      const limits = { limitMs: maxSliceMs, mayUseData, memory: this.#memory };
+      const limits = { limitMs: maxOverrunMs, sliceMs, mayUseData, memory: this.#memory };
       return this.#runSlice(call, resumable, createRun(limits));
     }
     const run = createRun({ limitMs: this.#limitMs, mayUseData: true });

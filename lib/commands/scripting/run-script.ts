@@ -156,6 +156,8 @@ class ScriptExecution implements ObservedRun {
   readonly #isReadOnly: boolean;
   readonly #startedAtMs: number;
   #nextCheckAtMs: number;
+  /** When a check first found that the run's slice had ended. */
+  #overrunSinceMs: number | undefined;
   /** How long the script ran before the run became speculative. */
   #nonSpeculativeMs = 0;
   #checksLeft = 0;
@@ -309,7 +311,16 @@ class ScriptExecution implements ObservedRun {
     return this.#memory;
   }
 
-  #enforceTimeLimit(sinceMs: number = this.#startedAtMs): void {
+  /** Returns the time from which the run's limit counts. */
+  #limitStartMs(): number {
+    const { sliceMs } = this.#limits;
+    if (sliceMs === undefined) return this.#startedAtMs;
+    const { elapsedMs } = this;
+    if (elapsedMs >= sliceMs) this.#overrunSinceMs ??= this.#startedAtMs + elapsedMs;
+    return this.#overrunSinceMs ?? Number.POSITIVE_INFINITY;
+  }
+
+  #enforceTimeLimit(sinceMs: number = this.#limitStartMs()): void {
     const { deps, txn } = this.#call;
     // A speculative run has its own limits.
     if (deps.system.clock.monotonicMs() >= sinceMs + this.#limits.limitMs && !txn?.isSpeculative)
