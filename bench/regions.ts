@@ -2,10 +2,8 @@
  * Measures what a link costs two regions of three local nodes that are 80 ms apart: the latency of
  * commands, the delay until the other region shows a write, the CPU time of a job, and the time to fill.
  *
- *   npm run bench:regions -- [--parts latency,jobs,fill] [--rounds n] [--seconds n] [--rate n] [--keys n]
- *                           [--region 1|2] [--report]
- *
- * `--region 2` measures the latency in the region that joined, instead of the one that admitted it.
+ *   npm run bench:regions -- [--parts latency,jobs,fill] [--turns n] [--seconds n] [--rate n] [--keys n]
+ *                           [--report]
  */
 
 import { copyFileSync } from 'node:fs';
@@ -16,9 +14,8 @@ import { fillSource } from '../spec/support/import-source.ts';
 import { RequestStream } from '../spec/support/open-loop-load.ts';
 import { RegionProcesses } from '../spec/support/region-processes.ts';
 import { RingProcess } from '../spec/support/ring-process.ts';
-import { exitWithUsageError, parseOptions } from '../spec/support/script-options.ts';
+import { parseOptions } from '../spec/support/script-options.ts';
 import { createTempDirectory, RealRedis } from '../spec/support/server-process.ts';
-import type { LinkCondition } from '../spec/trials/peer-links.ts';
 import { type JobQueue, openBullMq } from './job-queues.ts';
 import { parsePositive } from './options.ts';
 import { cpuMicros, waitUntilIdle } from './processes.ts';
@@ -27,32 +24,30 @@ import { formatNumber, median } from './table.ts';
 
 const { values } = parseOptions(import.meta.url, {
   parts: { type: 'string', default: 'latency,jobs,fill' },
-  seconds: { type: 'string', default: '5' },
+  seconds: { type: 'string', default: '2' },
   rate: { type: 'string', default: '500' },
   keys: { type: 'string', default: '100000' },
-  rounds: { type: 'string', default: '7' },
-  region: { type: 'string', default: '1' },
+  turns: { type: 'string', default: '36' },
   ...reportOption,
 });
 const seconds = parsePositive('seconds', values.seconds);
 const rate = parsePositive('rate', values.rate);
 const keys = parsePositive('keys', values.keys);
-if (!['1', '2'].includes(values.region)) exitWithUsageError('--region must be 1 or 2');
-const rounds = parsePositive('rounds', values.rounds);
-/** The first replies after a pause are slower, and are not sampled. */
-const leadInMs = 1000;
+const turns = parsePositive('turns', values.turns);
+const rounds = 7;
+const trickleRate = 12;
 const jobsPerNode = 400;
 const warmUpJobsPerNode = 1500;
 const settleMs = 1200;
 const backlogLifetimeMs = 20_000;
-const warmUpCommands = 50_000;
+const warmUpCommands = 120_000;
 const syncTimeoutMs = 600_000;
 
 const up = { delayMs: 40 };
 const links = {
-  'Link up': up,
-  'Link slow': { delayMs: 500, bytesPerSecond: 20_000 },
-  'Link cut': { isCut: true },
+  Up: up,
+  Slow: { delayMs: 500, bytesPerSecond: 20_000 },
+  Cut: { isCut: true },
 };
 const script = "return redis.call('SET', KEYS[1], redis.call('GET', KEYS[1]) and 2 or 1)";
 const commands: Record<string, (client: Redis, key: number) => Promise<unknown>> = {
@@ -73,22 +68,24 @@ function send(ring: RingProcess, index: number): Promise<unknown> | undefined {
   return senders[index % senders.length]?.(ring.node(index % 3).client, (index * 7919) % 10_007);
 }
 
+/**
+ * Sends few commands at a time, as the measurement does. Large batches would leave its code to be
+ * compiled later, and on two cores the compiler's threads then determine the p99.
+ */
 async function warmUp(ring: RingProcess): Promise<void> {
-  for (let first = 0; first < warmUpCommands; first += 50)
-    await Promise.all(Array.from({ length: 50 }, (_, at) => send(ring, first + at)));
+  for (let first = 0; first < warmUpCommands; first += 2)
+    await Promise.all([send(ring, first), send(ring, first + 1)]);
 }
 
 /** Returns the p99 of each command under an open-loop load. */
 async function measureP99(ring: RingProcess): Promise<readonly number[]> {
   const samples = senders.map((): number[] => []);
-  const sampledFromMs = performance.now() + leadInMs;
   const stream = new RequestStream(rate, async (index) => {
     const startMs = performance.now();
     await send(ring, index);
-    if (startMs >= sampledFromMs)
-      samples[index % senders.length]?.push(performance.now() - startMs);
+    samples[index % senders.length]?.push(performance.now() - startMs);
   });
-  await delay(leadInMs + 1000 * seconds);
+  await delay(1000 * seconds);
   await stream.stop();
   return samples.map((times) => quantile(times, 0.99));
 }
@@ -109,35 +106,38 @@ async function measureVisibility(from: RingProcess, to: RingProcess): Promise<vo
   table.finish(values);
 }
 
-/** Alternates between the rings, so that a noisy moment affects all cases alike. */
+/**
+ * Takes turns between the rings in short periods, so that a noisy moment affects them alike. Each state of
+ * the link is measured in one piece, so that the repair after it does not disturb another.
+ */
 async function latency(regions: RegionProcesses, unlinked: RingProcess): Promise<void> {
-  const rings = values.region === '1' ? regions.rings : regions.rings.toReversed();
-  const [first, second] = rings as [RingProcess, RingProcess];
-  for (const ring of [unlinked, first]) await warmUp(ring);
-  const results = new Map<string, (readonly number[])[]>();
-  const measure = async (name: string, ring: RingProcess, link: LinkCondition): Promise<void> => {
-    await regions.sync(syncTimeoutMs);
-    // The repair after a slow or cut link would otherwise delay the next case.
-    await waitUntilIdle(pidsOf(unlinked, ...regions.rings));
+  const [first, second] = regions.rings as [RingProcess, RingProcess];
+  const rings = [unlinked, first, second];
+  await Promise.all(rings.map(warmUp));
+  await regions.sync(syncTimeoutMs);
+  await waitUntilIdle(pidsOf(...rings));
+  await measureVisibility(first, second);
+  // A node flushes its write buffer after a second without writes, which would disturb the next ring's turn.
+  const trickle = new RequestStream(trickleRate, async (index) =>
+    rings[index % rings.length]?.node(0).client.set('trickle', index),
+  );
+  const table = new ResultTable('regions-latency', ['Link', 'Ring', ...Object.keys(commands)]);
+  for (const [state, link] of Object.entries(links)) {
     regions.set(link);
-    results.set(name, [...(results.get(name) ?? []), await measureP99(ring)]);
-    regions.set(up);
-  };
-  for (let round = 0; round < rounds; round += 1) {
-    // A ring answers more slowly after a long pause, so both get the same share of the load.
-    for (const [name, link] of Object.entries(links)) {
-      await measure('Unlinked ring', unlinked, up);
-      await measure(name, first, link);
+    const results = new Map(rings.map((ring) => [ring, [] as (readonly number[])[]]));
+    for (let turn = 0; turn < turns; turn += 1) {
+      // Each ring follows each other one equally often.
+      for (const ring of turn % 2 === 0 ? rings : [unlinked, second, first])
+        results.get(ring)?.push(await measureP99(ring));
+    }
+    for (const [at, runs] of [...results.values()].entries()) {
+      const p99Of = (command: number) => median(runs.map((run) => run[command] ?? 0));
+      const p99s = senders.map((_, command) => formatNumber(p99Of(command), 1));
+      table.add(state, at === 0 ? 'Unlinked' : `Region ${at}`, ...p99s);
     }
   }
-  const table = new ResultTable('regions-latency', ['p99 (ms)', ...Object.keys(commands)]);
-  for (const [name, runs] of results) {
-    const p99Of = (command: number) => median(runs.map((run) => run[command] ?? 0));
-    table.add(name, ...senders.map((_, command) => formatNumber(p99Of(command), 1)));
-  }
+  await trickle.stop();
   table.finish(values);
-  await regions.sync(syncTimeoutMs);
-  await measureVisibility(first, second);
 }
 
 /** Returns the CPU time of each ring for one job, including the work that it leaves behind. */
@@ -148,7 +148,7 @@ async function measureJobs(queue: JobQueue, rings: readonly RingProcess[]): Prom
   return rings.map((ring, at) => (cpuMicros(pidsOf(ring)) - (before[at] ?? 0)) / (3 * jobsPerNode));
 }
 
-/** Alternates between the rings, like `latency`. */
+/** Alternates between the rings, so that a noisy moment affects both. */
 async function jobs(regions: RegionProcesses, unlinked: RingProcess): Promise<void> {
   const open = async ({ nodes }: RingProcess): Promise<JobQueue> => {
     const queue = await openBullMq(nodes.map(({ host, port }) => ({ host, port })));
