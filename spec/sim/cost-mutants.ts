@@ -94,7 +94,7 @@ export const costMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/storage/replica/record-maintenance.ts',
-        find: 'if (!(await this.#rows.read(meta, isPacked))) return false;',
+        find: 'if (packs.length === 0) return false;',
         replace: 'return false;',
       },
     ],

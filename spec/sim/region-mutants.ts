@@ -104,6 +104,21 @@ export const regionMutants: readonly Mutant[] = [
     'staged.stored.advanceClockTo?.(ownWindowEnd);',
     '',
   ]),
+  mutant('pack-dissolved-without-rows', 'a pack is dissolved although its elements have no rows', [
+    'storage/replica/record-maintenance.ts',
+    'if (record === own) return;',
+    'if (record) return;',
+  ]),
+  mutant('pack-dissolved-unseen', 'a pack is dissolved although an owner lacks it', [
+    'replication/antientropy/reaper-service.ts',
+    'if (!results.get(name)) failed.add(entry);',
+    '',
+  ]),
+  mutant('pack-stays-pinned', 'a tombstone that was pinned before the link is never reaped', [
+    'replication/antientropy/pinned-tombstones.ts',
+    "isPinned(stored) ? 'refresh' : 'keep'",
+    "isPinned(stored) ? 'keep' : 'keep'",
+  ]),
   mutant('requeue-after-removal', 'a requeue ignores a later write to the same member', [
     popTombstones,
     'timestamp > poppedAt',

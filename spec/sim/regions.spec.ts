@@ -759,6 +759,87 @@ describe('linked regions', () => {
     }
   });
 
+  describe('when an element of a pack is removed', () => {
+    const untilReaped = () =>
+      regions
+        .at(a)
+        .until(async () => (await regions.total('tombstones')) === 0, 120_000, 'all is reaped');
+    const restartAll = async () => {
+      await wait(2000);
+      for (const region of [a, b]) {
+        regions.crash(region);
+        await regions.at(region).startAll();
+      }
+      await regions.untilStreaming();
+    };
+
+    for (const [type, add, remove, read, removeRest] of [
+      ['hash', 'HSET key x 1 y 2 z 3', 'HDEL key x', 'HKEYS key', 'HDEL key y z'],
+      ['set', 'SADD key x y z', 'SREM key x', 'SMEMBERS key', 'DEL key'],
+      ['sorted set', 'ZADD key 1 x 2 y 3 z', 'ZPOPMIN key', 'ZRANGE key 0 -1', 'PEXPIRE key 50'],
+      ['list', 'RPUSH key x y z', 'LPOP key', 'LRANGE key 0 -1', 'LPOP key 2'],
+    ] as const) {
+      it(`reap its tombstone, and keep the rest of a ${type}`, async () => {
+        await start([3, 2]);
+        await on(a, add);
+        await regions.sync();
+        await on(b, remove);
+        await untilReaped();
+        await everywhere(read, ['y', 'z']);
+        await restartAll();
+        await everywhere(read, ['y', 'z']);
+        await on(b, 'EXPIRE key 9000');
+        await restartAll();
+        await everywhere(read, ['y', 'z']);
+        await on(a, removeRest);
+        await untilEmpty();
+      });
+    }
+
+    it('reap it if both have created the key, and keep changing its expiry', async () => {
+      await start([2, 1]);
+      await apart(async () => {
+        await on(a, 'HSET key x 1 y 1 both 1', 'HDEL key x');
+        await wait(20);
+        await on(b, 'HSET key z 2 both 2');
+      });
+      for (let at = 0; (await regions.total('tombstones')) > 0; at += 1) {
+        expect(at).to.be.below(500);
+        await on(at % 2, `EXPIRE key ${9000 + at}`);
+        await wait(200);
+      }
+      await restartAll();
+      for (const region of [a, b])
+        expect(await on(region, 'HMGET key x y z both')).to.deep.equal([null, '1', '2', '2']);
+    });
+
+    it('reap one that precedes the link', async () => {
+      regions = new SimRegions(95, { sizes: [3, 1] });
+      await regions.at(a).bootstrap();
+      await wait(2000);
+      await on(a, 'SADD key x y', 'SREM key x');
+      await wait(2 * regionGraceMs);
+      expect(await regions.total('tombstones', [a])).to.equal(3);
+      await regions.at(b).bootstrap();
+      await regions.untilStreaming();
+      await untilReaped();
+      await restartAll();
+      await everywhere('SMEMBERS key', ['y']);
+    });
+
+    it('keep the pack while a region has only the tombstone', async () => {
+      await start([1, 1]);
+      const resume = omit(a, (record) => !isElement('x')(record), true);
+      await on(a, 'SADD key x y', 'SREM key x');
+      await wait(4 * regionGraceMs);
+      expect(await regions.total('tombstones')).to.equal(2);
+      resume();
+      await regions.sync();
+      await untilReaped();
+      await everywhere('SMEMBERS key', ['y']);
+    });
+  });
+
   describe('when records arrive with gaps', () => {
     beforeEach(() => start([1, 1]));
     const many = Array.from({ length: 1200 }, (_, at) => `m${at}`).join(' ');

@@ -31,6 +31,8 @@ export interface ReaperRing {
 
 /** The other regions' part in reaping (replication/regions/reaper-relay.ts). */
 export interface SharedReaping {
+  /** True if there is another region. */
+  readonly isLinked: boolean;
   /** Increases whenever a region is admitted or removed. */
   readonly tableVersion: number;
   /** Returns the view for this node's reaper, in which each other region is an owner of every slot. */

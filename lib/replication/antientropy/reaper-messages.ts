@@ -2,7 +2,7 @@
  * Wire format of the tombstone purge protocol (reaper.ts).
  *
  *   entries        varint version | varint n | n times (u8 action | hash | varint length
- *                  | storage key | version vector, only for `leave`, `trim` and `end`)
+ *                  | storage key | version vector, except for `reap` and `prune`)
  *   confirm        entries -> n times u8: 1 = this state (for `leave`, or a newer one) is on
  *                  disk and the action may proceed
  *   purge          entries -> empty
@@ -33,13 +33,14 @@ import { readHash64, writeHash64 } from './sync-messages.ts';
  *   leave  drop the copy on a node that no longer owns the record
  *   trim   drop the given actors from the version vector, regardless of concurrent writes
  *   end    make the key of an expired collection cover the given writes to its elements
+ *   unpack like `reap`, for an element whose packs must be dissolved first
  */
-export const purgeActions = ['reap', 'prune', 'leave', 'trim', 'end'] as const;
+export const purgeActions = ['reap', 'prune', 'leave', 'trim', 'end', 'unpack'] as const;
 export type PurgeAction = (typeof purgeActions)[number];
 
-const actionsWithVector: readonly PurgeAction[] = ['leave', 'trim', 'end'];
+const actionsWithVector: readonly PurgeAction[] = ['leave', 'trim', 'end', 'unpack'];
 /** Actions that require each owner to find the record dead by its own clock. */
-export const deadRecordActions: readonly PurgeAction[] = ['reap', 'end'];
+export const deadRecordActions: readonly PurgeAction[] = ['reap', 'end', 'unpack'];
 
 /**
  * An action on one version of a record, identified by its hash. An owner with another version keeps
@@ -50,7 +51,7 @@ export interface PurgeEntry extends Hash64 {
   readonly recordKey: RecordKey;
   /**
    * For `leave`, the version vector of the copy to drop. For `trim`, the actors to remove. For
-   * `end`, the joined version vectors of the elements.
+   * `end`, the joined version vectors of the elements. For `unpack`, the dots of the packs.
    */
   readonly seen: VersionVector | undefined;
 }

@@ -15,6 +15,7 @@ import {
   coversDot,
   emptyVersionVector,
   joinVectors,
+  makeVersionVector,
   type VersionVector,
 } from '../../model/causal/version-vector.ts';
 import { winningSibling } from '../../model/causal/visibility.ts';
@@ -27,7 +28,7 @@ import {
   activeSnapshotsInRow,
   storedCollectionKind,
 } from '../../storage/records/meta-row.ts';
-import { dotsOfPacks, storedPacks } from '../../storage/records/packed-elements.ts';
+import { dissolvedDot, dotsOfPacks, storedPacks } from '../../storage/records/packed-elements.ts';
 import { parentRecordKey, type RecordKey } from '../../storage/records/record-key.ts';
 import {
   isDeadRow,
@@ -115,6 +116,11 @@ export class ReaperService {
     });
     if (dead === undefined) return undefined;
     const { candidate, collectionVv, bulkWrites } = dead;
+    if (recordKey.isElement && this.#isLinked) {
+      const packs = await this.#deps.replica.maintenance.packsOf(recordKey);
+      if (packs?.length)
+        return { ...candidate, action: 'unpack', seen: packs, hasNoHistory: false };
+    }
     const seen =
       collectionVv === undefined
         ? emptyVersionVector
@@ -158,19 +164,55 @@ export class ReaperService {
     const { isElement } = recordKey;
     return this.#read(isElement ? parentRecordKey(recordKey) : recordKey, (row) => {
       const packs = dotsOfPacks(storedPacks(readRecord(row)));
-      return isElement ? joinVectors(activeSnapshotsInRow(row), packs) : packs;
+      const others = isElement
+        ? activeSnapshotsInRow(row)
+        : makeVersionVector(packs.map(dissolvedDot));
+      return joinVectors(others, packs);
     });
   }
 
   /** True if purging the record would uncover a value in a pack (rule: packed elements) or a chunk. */
-  async #hidesValue({ action, recordKey }: PurgeEntry): Promise<boolean> {
-    if (action !== 'reap' || !recordKey.isElement) return false;
-    if (await this.#deps.replica.maintenance.pinIfPacked(recordKey)) return true;
+  async #hidesValue(
+    { action, recordKey }: PurgeEntry,
+    dissolving: VersionVector = emptyVersionVector,
+  ): Promise<boolean> {
+    if ((action !== 'reap' && action !== 'unpack') || !recordKey.isElement) return false;
+    if (await this.#staysPacked(recordKey, dissolving)) return true;
     const vv = (await this.#read(recordKey, versionVectorIn)) ?? emptyVersionVector;
     if (keyTimeOf({ vv }, 'released') === 0) return false;
     // The marker may have been removed by a replica that had not yet received a concurrent snapshot.
     const snapshots = await this.#read(parentRecordKey(recordKey), activeSnapshotsInRow);
     return snapshots?.some((snapshot) => coversDot(vv, snapshot)) === true;
+  }
+
+  async #staysPacked(element: RecordKey, dissolving: VersionVector): Promise<boolean> {
+    const { maintenance } = this.#deps.replica;
+    if (!this.#isLinked) return maintenance.pinIfPacked(element);
+    const packs = await maintenance.packsOf(element);
+    return packs === undefined || packs.some((dot) => !coversDot(dissolving, dot));
+  }
+
+  get #isLinked(): boolean {
+    return this.#deps.shared?.isLinked === true;
+  }
+
+  /** Unpacks one collection at a time, and returns the `unpack` entries for which that has failed. */
+  async #unpack(entries: readonly PurgeEntry[]): Promise<ReadonlySet<PurgeEntry>> {
+    const failed = new Set<PurgeEntry>();
+    const results = new Map<string, boolean>();
+    for (const entry of entries) {
+      if (entry.action !== 'unpack') continue;
+      const meta = parentRecordKey(entry.recordKey);
+      const dots = entry.seen ?? emptyVersionVector;
+      const name = `${meta.id} ${JSON.stringify(dots)}`;
+      if (!results.has(name))
+        results.set(
+          name,
+          await this.#deps.replica.maintenance.unpack(meta, dots).catch(falseIfCorrupt),
+        );
+      if (!results.get(name)) failed.add(entry);
+    }
+    return failed;
   }
 
   /** Returns an encoded `ShareReport`. */
@@ -194,7 +236,10 @@ export class ReaperService {
    */
   async confirm(entries: readonly PurgeEntry[]): Promise<Buffer> {
     await this.#slice();
-    const held = await Promise.all(this.timed(() => entries.map((entry) => this.#holds(entry))));
+    const failed = await this.#unpack(entries);
+    const held = await Promise.all(
+      this.timed(() => entries.map((entry) => !failed.has(entry) && this.#holds(entry))),
+    );
     await this.#deps.store.sync();
     return Buffer.from(held.map((isHeld) => (isHeld ? 1 : 0)));
   }
@@ -213,6 +258,8 @@ export class ReaperService {
     await this.#slice();
     const purgeOne = async (entry: PurgeEntry): Promise<void> => {
       const { recordKey, action, seen } = entry;
+      if (action === 'unpack')
+        await replica.maintenance.dissolve(parentRecordKey(recordKey), seen ?? emptyVersionVector);
       if (action === 'prune' || (await this.#hidesValue(entry))) return;
       const isUnchanged = (row: Buffer): boolean =>
         hash64Equals(this.hashRow(recordKey, row), entry) && this.#isEligible(action, row);
@@ -322,7 +369,7 @@ export class ReaperService {
       if (hash64Equals(this.hashRow(recordKey, row), entry)) return this.#isEligible(action, row);
       return action === 'leave' && supersedes(readRecord(row), past);
     });
-    if (holds !== true || (await this.#hidesValue(entry))) return false;
+    if (holds !== true || (await this.#hidesValue(entry, past))) return false;
     if (action === 'trim') return !this.#mayHaveElements(recordKey);
     return action !== 'reap' || this.#deps.isEmpty(recordKey);
   }
@@ -376,4 +423,9 @@ export class ReaperService {
     };
     transport.handle(kind, handler);
   }
+}
+
+function falseIfCorrupt(error: unknown): false {
+  if (error instanceof StoreError && error.code === 'corrupt') return false;
+  throw error;
 }

@@ -41,6 +41,7 @@ import { parseRecordKey, type RecordKey } from '../../storage/records/record-key
 import { processCleanupEntry } from '../../storage/replica/cleanup-entry.ts';
 import { CleanupIndexReader } from '../../storage/replica/cleanup-index-reader.ts';
 import { CounterFolder } from './counter-folder.ts';
+import { PinnedTombstones } from './pinned-tombstones.ts';
 import type { ReaperClient } from './reaper-client.ts';
 import type { ReaperDeps } from './reaper-deps.ts';
 import {
@@ -72,6 +73,8 @@ interface ImmediateBatch {
 interface CandidateGroup {
   readonly owners: readonly PeerId[];
   readonly skipsGrace: boolean;
+  /** The number of entries that fill a request. */
+  readonly maxEntries: number;
   readonly entries: PurgeEntry[];
 }
 
@@ -88,6 +91,8 @@ const trimsPerRound = 500;
 /** An actor that has not written for this long may be trimmed from a version vector. */
 const actorIdleMs = 10_000;
 const batchesPerSort = 16;
+/** An owner may write over a hundred rows to confirm one `unpack` entry. */
+const maxUnpackEntries = 50;
 /**
  * Maximum number of confirm requests in flight. A busy node rarely grants a background time slice,
  * but each slice handles several requests.
@@ -105,13 +110,14 @@ export class Reaper {
   readonly #service: ReaperService;
   readonly #owners: ReaperClient;
   readonly #folder: CounterFolder;
+  readonly #pinned: PinnedTombstones;
   #waiting = new Set<Batch>();
   #immediate: ImmediateBatch[] = [];
   /**
    * Due records, from the cleanup indexes or requeued. They are read once enough have accumulated.
    */
   #toRead: DueRecord[] = [];
-  /** Keyed by the owner ids and by whether the records skip the grace period. */
+  /** Keyed by the other properties of the group. */
   #candidates = new Map<string, CandidateGroup>();
   #due: ReadonlyMap<CleanupIndexKind, CleanupIndexReader> = new Map();
   /** The layout version for which the pending confirmations are valid. */
@@ -125,17 +131,19 @@ export class Reaper {
     this.#service = service;
     this.#owners = owners;
     this.#folder = new CounterFolder(deps, owners);
+    this.#pinned = new PinnedTombstones(deps);
   }
 
   start(): void {
     this.#worker.runEvery(roundIntervalMs);
+    this.#pinned.start();
   }
 
   /**
    * Resolves when the current round has ended. Outstanding peer calls fail when the links close.
    */
-  stop(): Promise<void> {
-    return this.#worker.stop();
+  async stop(): Promise<void> {
+    await Promise.all([this.#worker.stop(), this.#pinned.stop()]);
   }
 
   async #round(): Promise<void> {
@@ -256,7 +264,7 @@ export class Reaper {
     const requests: Promise<void>[] = [];
     for (const group of this.#candidates.values()) {
       while (group.entries.length >= minBatchSize) {
-        const subset = group.entries.splice(0, maxPurgeEntries).sort(compareStorageKeys);
+        const subset = group.entries.splice(0, group.maxEntries).sort(compareStorageKeys);
         requests.push(this.#requestConfirmation(group, subset));
         if (requests.length === maxConcurrentConfirms) await awaitAll(requests.splice(0));
       }
@@ -285,10 +293,11 @@ export class Reaper {
     const { ring } = this.#deps;
     const owners = ring.ownersOf(recordKey.slot).toSorted();
     const skipsGrace = hasNoHistory || action === 'end';
-    const name = `${owners.join()} ${skipsGrace}`;
+    const maxEntries = action === 'unpack' ? maxUnpackEntries : maxPurgeEntries;
+    const name = `${owners.join()} ${skipsGrace} ${maxEntries}`;
     const existing = this.#candidates.get(name);
     if (existing !== undefined) return existing;
-    const group = { owners, skipsGrace, entries: [] };
+    const group = { owners, skipsGrace, maxEntries, entries: [] };
     this.#candidates.set(name, group);
     return group;
   }

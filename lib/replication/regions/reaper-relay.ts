@@ -53,6 +53,10 @@ export class ReaperRelay implements SharedReaping {
     this.#deps = deps;
   }
 
+  get isLinked(): boolean {
+    return this.#deps.state.isLinked;
+  }
+
   get tableVersion(): number {
     return this.#deps.state.version;
   }

@@ -13,6 +13,10 @@ const shadowed: RecordStatus = { state: 'shadowed', dueAtMs: 0 };
 export const pinnedTombstone: RecordStatus = { state: 'deleted', dueAtMs: 0 };
 const releasedTombstone: RecordStatus = { state: 'deleted', dueAtMs: 1 };
 
+export function isPinned({ state, dueAtMs }: RecordStatus): boolean {
+  return state === pinnedTombstone.state && dueAtMs === pinnedTombstone.dueAtMs;
+}
+
 /** Returns the status that an element's row must get to match its key's row, unless it has it. */
 export function statusUnderKey(meta: Buffer, element: Buffer): RecordStatus | undefined {
   const { state, dueAtMs } = readRecordStatus(element);

@@ -6,6 +6,9 @@
  * Invariant (rule: packed elements): a write that replaces the metadata keeps the packs that its
  * version vector does not cover, unless all their elements are removed. The tombstone of a packed
  * element stays for as long as the pack does.
+ *
+ * A linked ring dissolves such a pack (rule: dissolved packs). Once every owner has a row for each of its
+ * elements, the key's version vector gains the pack's `dissolvedDot`, and the pack has no effect.
  */
 
 import { fromMapKeyPooled } from '../../base/bytes.ts';
@@ -20,6 +23,7 @@ import {
 import {
   compareDots,
   coversDot,
+  type Dot,
   makeVersionVector,
   type VersionVector,
 } from '../../model/causal/version-vector.ts';
@@ -57,8 +61,18 @@ export function uncoveredPacks(
   flushTimestamp: Timestamp = 0,
 ): readonly Pack[] {
   if (packs.length === 0) return packs;
-  const isLive = ({ dot }: Pack): boolean => dot.timestamp > flushTimestamp && !coversDot(vv, dot);
+  const isLive = ({ dot }: Pack): boolean => dot.timestamp > flushTimestamp && !endsPack(vv, dot);
   return packs.every(isLive) ? packs : packs.filter(isLive);
+}
+
+/** True if a key with this version vector has deleted or dissolved the pack with this dot. */
+export function endsPack(vv: VersionVector, dot: Dot): boolean {
+  return coversDot(vv, dot) || coversDot(vv, dissolvedDot(dot));
+}
+
+/** Its actor differs from the pack's in the second bit. The first bit marks a snapshot's actor. */
+export function dissolvedDot({ actor, timestamp }: Dot): Dot {
+  return { actor: actor % 4 < 2 ? actor + 2 : actor - 2, timestamp };
 }
 
 export function dotsOfPacks(packs: readonly Pack[]): VersionVector {

@@ -10,22 +10,38 @@ import { expiryTimeMs } from '../../base/runtime/expiry-time.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import { peekSingleValueExpiry } from '../../model/causal/overwrite.ts';
 import { emptyRecord, pruneDots, removeSiblings } from '../../model/causal/record.ts';
-import type { VersionVector } from '../../model/causal/version-vector.ts';
+import {
+  compareDots,
+  coversDot,
+  makeVersionVector,
+  type VersionVector,
+} from '../../model/causal/version-vector.ts';
 import { isExpired, isFullyFlushed } from '../../model/causal/visibility.ts';
-import { elementKinds, parseElementKey } from '../engine/element-keys.ts';
+import { elementKindOf, elementKinds, parseElementKey } from '../engine/element-keys.ts';
+import { noActors } from '../records/actor-allocator.ts';
 import { pinnedTombstone, statusUnderKey } from '../records/expired-elements.ts';
 import type { FlushTimestamps } from '../records/flush-timestamps.ts';
 import { activePacksInRow } from '../records/meta-row.ts';
-import { packedRecord } from '../records/packed-elements.ts';
-import { parentRecordKey, type RecordKey } from '../records/record-key.ts';
+import {
+  dissolvedDot,
+  dotsOfPacks,
+  endsPack,
+  includesPack,
+  packedRecord,
+  withPacked,
+} from '../records/packed-elements.ts';
+import { noPacks, type Pack, PackCursor } from '../records/packs.ts';
+import { elementRecordKey, parentRecordKey, type RecordKey } from '../records/record-key.ts';
 import { computeRecordStatus, type RecordStatus } from '../records/record-state.ts';
 import { withoutReleasedMarkers } from '../records/released-markers.ts';
 import {
   decodeRecordRow,
   encodedRecordInRow,
+  readRecord,
   readRecordStatus,
   rowFromEncodedRecord,
   type StoredRecord,
+  versionVectorIn,
 } from '../records/stored-record.ts';
 import type { PrunedActors } from './pruned-actors.ts';
 import type { RecordWriter } from './record-writer.ts';
@@ -162,22 +178,27 @@ export class RecordMaintenance {
     });
   }
 
+  /** Returns the dots of the packs that have a value for the element, or undefined if its key is unreadable. */
+  async packsOf(element: RecordKey): Promise<VersionVector | undefined> {
+    const { kind, name } = parseElementKey(element.storageKey);
+    const find = (row: Buffer | undefined): VersionVector =>
+      packedRecord(row ? activePacksInRow(row) : noPacks, elementKinds[kind], mapKey(name)).vv;
+    try {
+      return await this.#rows.read(parentRecordKey(element), find);
+    } catch (error) {
+      if (error instanceof StoreError && error.code === 'corrupt') return undefined;
+      throw error;
+    }
+  }
+
   /**
    * Returns true if a dead element's row must not be purged, because its packed value would return or
    * its key is unreadable. In the first case, the row leaves the cleanup index until the pack is gone.
    */
   async pinIfPacked(element: RecordKey): Promise<boolean> {
-    const meta = parentRecordKey(element);
-    const { kind, name } = parseElementKey(element.storageKey);
-    const isPacked = (row: Buffer | undefined): boolean =>
-      row !== undefined &&
-      packedRecord(activePacksInRow(row), elementKinds[kind], mapKey(name)) !== emptyRecord;
-    try {
-      if (!(await this.#rows.read(meta, isPacked))) return false;
-    } catch (error) {
-      if (error instanceof StoreError && error.code === 'corrupt') return true;
-      throw error;
-    }
+    const packs = await this.packsOf(element);
+    if (packs === undefined) return true;
+    if (packs.length === 0) return false;
     await this.#rows.change(element, 'overwrite', (row) => {
       const isDeleted = row !== undefined && readRecordStatus(row).state === 'deleted';
       const pending = isDeleted
@@ -186,6 +207,54 @@ export class RecordMaintenance {
       return { pending, result: undefined };
     });
     return true;
+  }
+
+  /**
+   * Stores the elements of the packs with these dots in their own rows (rule: dissolved packs). Returns
+   * false if this replica lacks one of the packs, or if the key has expired.
+   */
+  async unpack(meta: RecordKey, dots: VersionVector): Promise<boolean> {
+    const packsIn = (row: Buffer | undefined): readonly Pack[] =>
+      (row ? activePacksInRow(row, this.#options.flushed().of(meta.db)) : noPacks).filter(
+        ({ dot }) => dots.some((one) => compareDots(one, dot) === 0),
+      );
+    const listed = await this.#rows.read(meta, packsIn);
+    const elements = elementKeysOfPacks(meta, listed);
+    const written = await this.#rows.withKeys([meta, ...elements], (find) => {
+      const metaRow = nonEmpty(find(meta) ?? emptyBytes);
+      if (metaRow === undefined || readRecordStatus(metaRow).state === 'expired') return undefined;
+      const packs = packsIn(metaRow).filter((pack) => includesPack(listed, pack));
+      const vv = versionVectorIn(metaRow);
+      const present = dotsOfPacks(packs);
+      if (!dots.every((dot) => coversDot(present, dot) || endsPack(vv, dot))) return undefined;
+      const batch = this.#rows.newBatch();
+      for (const element of elements)
+        this.#mergePacked(batch, element, nonEmpty(find(element) ?? emptyBytes), packs);
+      return { done: this.#rows.writeAll(batch) };
+    });
+    await written?.done;
+    return written !== undefined;
+  }
+
+  #mergePacked(
+    batch: RowBatch,
+    element: RecordKey,
+    row: Buffer | undefined,
+    packs: readonly Pack[],
+  ): void {
+    const { kind, name } = parseElementKey(element.storageKey);
+    const own = row ? readRecord(row) : emptyRecord;
+    const record = withPacked(own, packs, elementKinds[kind], mapKey(name));
+    if (record === own) return;
+    const status = computeRecordStatus(record, expiryTimeMs(this.#options.system.clock));
+    this.#writer.write(batch, element, row, { ...status, record, localActors: noActors });
+  }
+
+  /** Ends the packs with these dots. Every owner must have unpacked them. */
+  dissolve(meta: RecordKey, dots: VersionVector): MaybePromise<boolean> {
+    const hasPack = (row: Buffer): boolean =>
+      activePacksInRow(row).some(({ dot }) => coversDot(dots, dot));
+    return this.cover(meta, makeVersionVector(dots.map(dissolvedDot)), hasPack);
   }
 
   /** Deletes the row unconditionally, even if it is corrupt. */
@@ -248,4 +317,17 @@ export class RecordMaintenance {
   #hasExpired(expireAtMs: number): boolean {
     return isExpired(expireAtMs, expiryTimeMs(this.#options.system.clock));
   }
+}
+
+function elementKeysOfPacks(meta: RecordKey, packs: readonly Pack[]): readonly RecordKey[] {
+  const keys = new Map<string, RecordKey>();
+  for (const pack of packs) {
+    const kind = elementKindOf(pack.kind);
+    if (kind === undefined) throw new StoreError('corrupt', `a pack has the type ${pack.kind}`);
+    for (const cursor = new PackCursor(pack); cursor.next();) {
+      const element = elementRecordKey(meta, kind, cursor.name);
+      keys.set(element.id, element);
+    }
+  }
+  return [...keys.values()];
 }
