@@ -115,7 +115,7 @@ export const regionMutants: readonly Mutant[] = [
     '',
   ]),
   mutant('pack-stays-pinned', 'a tombstone that was pinned before the link is never reaped', [
-    'replication/antientropy/pinned-tombstones.ts',
+    'replication/antientropy/stranded-tombstones.ts',
     "isPinned(stored) ? 'refresh' : 'keep'",
     "isPinned(stored) ? 'keep' : 'keep'",
   ]),

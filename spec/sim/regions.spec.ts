@@ -827,6 +827,15 @@ describe('linked regions', () => {
       await everywhere('SMEMBERS key', ['y']);
     });
 
+    it('reap it after the other region was removed', async () => {
+      await start([2, 1]);
+      regions.crash(b);
+      await on(a, 'SADD key x y', 'SREM key x', 'DYN.REGION REMOVE b');
+      const isReaped = async () => (await regions.total('tombstones', [a])) === 0;
+      await regions.at(a).until(isReaped, 120_000, 'all is reaped');
+      expect(await on(a, 'SMEMBERS key')).to.deep.equal(['y']);
+    });
+
     it('keep the pack while a region has only the tombstone', async () => {
       await start([1, 1]);
       const resume = omit(a, (record) => !isElement('x')(record), true);

@@ -336,7 +336,25 @@ class RegionRun {
       return false;
     };
     await regions.at(first).until(areEqual, 150_000, 'the regions have the same contents');
+    if (this.#plan.checksReaping && this.failures.length === 0) await this.#checkTombstones();
     if (first === 0) this.failures.push(...(await this.#clients.checkByWriting(this.#admin(0))));
+  }
+
+  /** R11: once writes stop, every tombstone is reaped, and that changes no data. */
+  async #checkTombstones(): Promise<void> {
+    const { regions } = this;
+    const endMs = regions.time.nowMs + 400_000;
+    while ((await regions.total('tombstones', this.#survivors)) > 0) {
+      if (regions.time.nowMs >= endMs) {
+        const records = this.#survivors.flatMap((one) => regions.records(one));
+        const dead = records.filter((record) => / (deleted|expired) \[/.test(record));
+        this.failures.push(`R11: tombstones remain: ${dead.join('; ')}`);
+        return;
+      }
+      await regions.time.advance(regionGraceMs / 2);
+    }
+    for (const region of this.#survivors)
+      this.failures.push(...(await this.#clients.checkData(this.#admin(region))).failures);
   }
 
   /** R9 and R3: once every key is deleted, all records are reaped and none returns. */

@@ -31,8 +31,10 @@ export interface ReaperRing {
 
 /** The other regions' part in reaping (replication/regions/reaper-relay.ts). */
 export interface SharedReaping {
-  /** True if there is another region. */
-  readonly isLinked: boolean;
+  /** True if there is another region, or has been one. */
+  readonly hasBeenLinked: boolean;
+  /** True if the state of some region prevents reaping. */
+  readonly isBlocked: boolean;
   /** Increases whenever a region is admitted or removed. */
   readonly tableVersion: number;
   /** Returns the view for this node's reaper, in which each other region is an owner of every slot. */

@@ -116,7 +116,7 @@ export class ReaperService {
     });
     if (dead === undefined) return undefined;
     const { candidate, collectionVv, bulkWrites } = dead;
-    if (recordKey.isElement && this.#isLinked) {
+    if (recordKey.isElement && this.#dissolvesPacks) {
       const packs = await this.#deps.replica.maintenance.packsOf(recordKey);
       if (packs?.length)
         return { ...candidate, action: 'unpack', seen: packs, hasNoHistory: false };
@@ -187,13 +187,13 @@ export class ReaperService {
 
   async #staysPacked(element: RecordKey, dissolving: VersionVector): Promise<boolean> {
     const { maintenance } = this.#deps.replica;
-    if (!this.#isLinked) return maintenance.pinIfPacked(element);
+    if (!this.#dissolvesPacks) return maintenance.pinIfPacked(element);
     const packs = await maintenance.packsOf(element);
     return packs === undefined || packs.some((dot) => !coversDot(dissolving, dot));
   }
 
-  get #isLinked(): boolean {
-    return this.#deps.shared?.isLinked === true;
+  get #dissolvesPacks(): boolean {
+    return this.#deps.shared?.hasBeenLinked === true;
   }
 
   /** Unpacks one collection at a time, and returns the `unpack` entries for which that has failed. */

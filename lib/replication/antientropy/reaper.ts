@@ -41,7 +41,6 @@ import { parseRecordKey, type RecordKey } from '../../storage/records/record-key
 import { processCleanupEntry } from '../../storage/replica/cleanup-entry.ts';
 import { CleanupIndexReader } from '../../storage/replica/cleanup-index-reader.ts';
 import { CounterFolder } from './counter-folder.ts';
-import { PinnedTombstones } from './pinned-tombstones.ts';
 import type { ReaperClient } from './reaper-client.ts';
 import type { ReaperDeps } from './reaper-deps.ts';
 import {
@@ -51,6 +50,7 @@ import {
   type PurgeEntry,
 } from './reaper-messages.ts';
 import type { PurgeCandidate, ReaperService } from './reaper-service.ts';
+import { StrandedTombstones } from './stranded-tombstones.ts';
 
 /** Confirmed records that have the same owners and are waiting for the grace period to end. */
 interface Batch {
@@ -110,7 +110,7 @@ export class Reaper {
   readonly #service: ReaperService;
   readonly #owners: ReaperClient;
   readonly #folder: CounterFolder;
-  readonly #pinned: PinnedTombstones;
+  readonly #stranded: StrandedTombstones;
   #waiting = new Set<Batch>();
   #immediate: ImmediateBatch[] = [];
   /**
@@ -131,19 +131,19 @@ export class Reaper {
     this.#service = service;
     this.#owners = owners;
     this.#folder = new CounterFolder(deps, owners);
-    this.#pinned = new PinnedTombstones(deps);
+    this.#stranded = new StrandedTombstones(deps);
   }
 
   start(): void {
     this.#worker.runEvery(roundIntervalMs);
-    this.#pinned.start();
+    this.#stranded.start();
   }
 
   /**
    * Resolves when the current round has ended. Outstanding peer calls fail when the links close.
    */
   async stop(): Promise<void> {
-    await Promise.all([this.#worker.stop(), this.#pinned.stop()]);
+    await Promise.all([this.#worker.stop(), this.#stranded.stop()]);
   }
 
   async #round(): Promise<void> {

@@ -53,8 +53,13 @@ export class ReaperRelay implements SharedReaping {
     this.#deps = deps;
   }
 
-  get isLinked(): boolean {
-    return this.#deps.state.isLinked;
+  get hasBeenLinked(): boolean {
+    return this.#deps.state.own !== undefined;
+  }
+
+  get isBlocked(): boolean {
+    const { links, state } = this.#deps;
+    return state.isLinked && links.reapingBlocker !== undefined;
   }
 
   get tableVersion(): number {

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { expect } from 'chai';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
-import { plainSibling, siblingKind } from '../../../lib/model/causal/record.ts';
+import { mergeRecords, plainSibling, siblingKind } from '../../../lib/model/causal/record.ts';
 import { decodeRecord, encodeRecord } from '../../../lib/model/causal/record-codec.ts';
 import { elementKinds } from '../../../lib/storage/engine/element-keys.ts';
 import {
@@ -49,6 +49,13 @@ describe('packs', () => {
     ]);
     expect(activeSnapshots(stored)).to.deep.equal([dotOf(4)]);
     expect(encodeRecord(record).toString('hex')).to.equal(hex);
+  });
+
+  it('have no effect once they are dissolved, even after a merge with an older copy', () => {
+    const hex = readFileSync(new URL('../../fixtures/dissolved-pack-v1', import.meta.url), 'utf8');
+    const stored = decodeRecord(Buffer.from(hex.trim(), 'hex'));
+    for (const one of [stored, mergeRecords(record, stored)])
+      expect(activePacks(one).map(({ dot }) => dot)).to.deep.equal([dotOf(3)]);
   });
 
   it('are rejected in an earlier format', () => {

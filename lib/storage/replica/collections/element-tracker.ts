@@ -256,8 +256,8 @@ export class ElementTracker {
   #onTombstoneAdded(element: RecordKey, row: Buffer): void {
     if (!this.#isRemoteWrite) return;
     const meta = parentRecordKey(element);
-    const metaRow = this.#collectionRow(meta);
-    if (metaRow !== undefined && supersedesElement(metaRow, row)) enqueue(this.#trimmed, meta);
+    const metaRow = this.#options.peek(meta);
+    if (metaRow?.length && supersedesElement(metaRow, row)) enqueue(this.#trimmed, meta);
   }
 
   /** Detects a collection that arrives in bulk, as in a partition transfer. */
