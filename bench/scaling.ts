@@ -156,7 +156,7 @@ async function measureReaping(): Promise<number> {
   let left = await sumOfInfo('tombstones');
   if (left === 0) return 0;
   let cpuMs = await measureWork(() => delay(confirmDelayMs));
-  // The few tombstones of packed elements are never reaped.
+  // The few tombstones of packed elements are never reaped in a ring without regions.
   for (const endMs = performance.now() + reapDelayMs; left > 0 && performance.now() < endMs;) {
     const periodCpuMs = await measureWork(() => delay(flushDelayMs));
     const before = left;

@@ -119,6 +119,11 @@ export const regionMutants: readonly Mutant[] = [
     "isPinned(stored) ? 'refresh' : 'keep'",
     "isPinned(stored) ? 'keep' : 'keep'",
   ]),
+  mutant('superseded-tombstone-kept', 'a tombstone that the others have dropped stays for ever', [
+    'replication/antientropy/stranded-tombstones.ts',
+    'replica.elements.markCleared(meta);',
+    'void meta;',
+  ]),
   mutant('requeue-after-removal', 'a requeue ignores a later write to the same member', [
     popTombstones,
     'timestamp > poppedAt',

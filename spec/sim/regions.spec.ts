@@ -1,6 +1,7 @@
 /** The rules that link regions, one directed scenario each. regions.ts runs them under random faults. */
 
 import { readFileSync } from 'node:fs';
+import { mock } from 'node:test';
 import { expect } from 'chai';
 import { linkKinds } from '../../lib/cluster/regions/link-messages.ts';
 import { failedPeerCall } from '../../lib/cluster/transport/dialler.ts';
@@ -8,6 +9,7 @@ import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import { decodeBatch, encodeBatch } from '../../lib/replication/regions/record-messages.ts';
 import type { CommittedRecord } from '../../lib/replication/replicator/commit-messages.ts';
 import { maxRequeues } from '../../lib/replication/transactions/pop-tombstones.ts';
+import { ElementTracker } from '../../lib/storage/replica/collections/element-tracker.ts';
 import { briefPlan, simulateRegions } from './regions.ts';
 import { regionGraceMs, SimRegions, type SimRegionsOptions } from './sim-regions.ts';
 import { SimStorage } from './sim-storage.ts';
@@ -994,6 +996,32 @@ describe('linked regions', () => {
       await regions.sync();
       await untilEmpty();
       await everywhere('GET key', null);
+    });
+
+    it('drop a superseded tombstone that only one of them has kept', async () => {
+      await start([1, 1]);
+      await on(a, 'SADD key first', 'SADD key x');
+      await apart(async () => {
+        // The queues of keys to clean up drop entries once they are full.
+        for (const name of ['takeCleared', 'takeTrimmed'] as const) {
+          const take = ElementTracker.prototype[name];
+          mock.method(ElementTracker.prototype, name, function (this: ElementTracker) {
+            take.call(this);
+            return [];
+          });
+        }
+        try {
+          await on(b, 'SREM key x', 'MULTI', 'DEL key', 'SADD key y', 'EXEC');
+          await wait(2000);
+        } finally {
+          mock.restoreAll();
+        }
+      });
+      await wait(2000);
+      expect(await regions.total('tombstones', [b])).to.equal(1);
+      await wait(6 * regionGraceMs);
+      expect(await regions.total('tombstones')).to.equal(0);
+      await everywhere('SMEMBERS key', ['y']);
     });
 
     it('do not send an old backlog after its keys were reaped', async () => {

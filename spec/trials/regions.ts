@@ -93,6 +93,9 @@ export const regionsTrial: Trial = {
       regions.set({ delayMs: 40 });
       const options = { nodes, program: () => program };
       const rings = [await regions.add(options), await regions.add(options)];
+      // The tombstone of a packed element can be reaped only together with its pack.
+      await rings[0]?.node(0).client.sadd('packed', 'kept', 'removed');
+      await rings[0]?.node(0).client.srem('packed', 'removed');
       const writing = rings.map((ring) => writers.run(ring));
       program = undefined;
       for (const ring of rings) {
@@ -116,6 +119,11 @@ export const regionsTrial: Trial = {
       const isReaped = async (): Promise<boolean> => (await countTombstones()) === 0;
       await until('the tombstones are reaped', isReaped, reapTimeoutMs).catch(() => {});
       report.check(await isReaped(), 'no tombstone remains', await countTombstones());
+      for (const ring of rings) {
+        const members = await ring.node(0).client.smembers('packed');
+        report.check(members.join() === 'kept', 'a set keeps the rest of its pack', members);
+        await checkData(report, ring.node(0).client, writers);
+      }
     } finally {
       writers.stop();
       await regions.remove();

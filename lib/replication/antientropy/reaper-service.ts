@@ -171,7 +171,10 @@ export class ReaperService {
     });
   }
 
-  /** True if purging the record would uncover a value in a pack (rule: packed elements) or a chunk. */
+  /**
+   * True if purging the record would uncover a value in a pack (rule: packed elements) or a chunk. The packs
+   * in `dissolving` do not count, because they end before the purge.
+   */
   async #hidesValue(
     { action, recordKey }: PurgeEntry,
     dissolving: VersionVector = emptyVersionVector,
@@ -198,6 +201,7 @@ export class ReaperService {
 
   /** Unpacks one collection at a time, and returns the `unpack` entries for which that has failed. */
   async #unpack(entries: readonly PurgeEntry[]): Promise<ReadonlySet<PurgeEntry>> {
+    const { maintenance } = this.#deps.replica;
     const failed = new Set<PurgeEntry>();
     const results = new Map<string, boolean>();
     for (const entry of entries) {
@@ -206,10 +210,7 @@ export class ReaperService {
       const dots = entry.seen ?? emptyVersionVector;
       const name = `${meta.id} ${JSON.stringify(dots)}`;
       if (!results.has(name))
-        results.set(
-          name,
-          await this.#deps.replica.maintenance.unpack(meta, dots).catch(falseIfCorrupt),
-        );
+        results.set(name, await maintenance.unpack(meta, dots).catch(falseIfCorrupt));
       if (!results.get(name)) failed.add(entry);
     }
     return failed;
