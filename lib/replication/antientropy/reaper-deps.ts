@@ -31,9 +31,9 @@ export interface ReaperRing {
 
 /** The other regions' part in reaping (replication/regions/reaper-relay.ts). */
 export interface SharedReaping {
-  /** True if there is another region, or has been one. */
+  /** True if this ring has ever been linked to another region, even one that has since been removed. */
   readonly hasBeenLinked: boolean;
-  /** True if the state of some region prevents reaping. */
+  /** True while reaping is suspended, for example because a region is unreachable. */
   readonly isBlocked: boolean;
   /** Increases whenever a region is admitted or removed. */
   readonly tableVersion: number;

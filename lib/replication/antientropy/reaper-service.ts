@@ -199,7 +199,10 @@ export class ReaperService {
     return this.#deps.shared?.hasBeenLinked === true;
   }
 
-  /** Unpacks one collection at a time, and returns the `unpack` entries for which that has failed. */
+  /**
+   * Copies the packed elements of each `unpack` entry's collection into rows, one collection at a time.
+   * Returns the entries for which this failed, and which therefore must not be confirmed.
+   */
   async #unpack(entries: readonly PurgeEntry[]): Promise<ReadonlySet<PurgeEntry>> {
     const { maintenance } = this.#deps.replica;
     const failed = new Set<PurgeEntry>();

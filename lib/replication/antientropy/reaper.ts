@@ -73,7 +73,7 @@ interface ImmediateBatch {
 interface CandidateGroup {
   readonly owners: readonly PeerId[];
   readonly skipsGrace: boolean;
-  /** The number of entries that fill a request. */
+  /** Maximum number of entries per confirm request. */
   readonly maxEntries: number;
   readonly entries: PurgeEntry[];
 }
@@ -91,7 +91,7 @@ const trimsPerRound = 500;
 /** An actor that has not written for this long may be trimmed from a version vector. */
 const actorIdleMs = 10_000;
 const batchesPerSort = 16;
-/** An owner may write over a hundred rows to confirm one `unpack` entry. */
+/** Maximum number of `unpack` entries per request. It is low because each can write 128 rows per pack. */
 const maxUnpackEntries = 50;
 /**
  * Maximum number of confirm requests in flight. A busy node rarely grants a background time slice,
@@ -117,7 +117,7 @@ export class Reaper {
    * Due records, from the cleanup indexes or requeued. They are read once enough have accumulated.
    */
   #toRead: DueRecord[] = [];
-  /** Keyed by the other properties of the group. */
+  /** Keyed by the group's `owners`, `skipsGrace` and `maxEntries`. */
   #candidates = new Map<string, CandidateGroup>();
   #due: ReadonlyMap<CleanupIndexKind, CleanupIndexReader> = new Map();
   /** The layout version for which the pending confirmations are valid. */

@@ -27,8 +27,9 @@ import type { ReaperDeps } from './reaper-deps.ts';
 
 const checkPeriodMs = 5000;
 const pageRows = 1000;
-/** In grace periods. The reaper normally purges a tombstone soon after one. */
+/** A tombstone is overdue once it is this many grace periods old. Most are purged after just over one. */
 const overdueGraces = 1.5;
+/** An overdue tombstone that remains is checked again after this many grace periods. */
 const rescanGraces = 2;
 
 export class StrandedTombstones {
@@ -67,7 +68,10 @@ export class StrandedTombstones {
     }
   }
 
-  /** Returns false if the worker has stopped. */
+  /**
+   * Queues a cleanup of each collection whose version vector covers one of these tombstones. Returns
+   * false if the worker has stopped.
+   */
   async #dropSuperseded(indexKeys: readonly Buffer[]): Promise<boolean> {
     const { background, replica } = this.#deps;
     const read = <T>(recordKey: RecordKey, inspect: (row: Buffer) => T) =>

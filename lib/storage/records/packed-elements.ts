@@ -65,12 +65,15 @@ export function uncoveredPacks(
   return packs.every(isLive) ? packs : packs.filter(isLive);
 }
 
-/** True if a key with this version vector has deleted or dissolved the pack with this dot. */
+/** True if the key's version vector shows that the pack with this dot was deleted or dissolved. */
 export function endsPack(vv: VersionVector, dot: Dot): boolean {
   return coversDot(vv, dot) || coversDot(vv, dissolvedDot(dot));
 }
 
-/** Its actor differs from the pack's in the second bit. The first bit marks a snapshot's actor. */
+/**
+ * Returns the version vector entry that marks a pack as dissolved. Its actor ID is the pack's with bit 1
+ * flipped, so it supersedes no element. Bit 0 is already used by `snapshotActor`.
+ */
 export function dissolvedDot({ actor, timestamp }: Dot): Dot {
   return { actor: actor % 4 < 2 ? actor + 2 : actor - 2, timestamp };
 }

@@ -178,7 +178,10 @@ export class RecordMaintenance {
     });
   }
 
-  /** Returns the dots of the packs that have a value for the element, or undefined if its key is unreadable. */
+  /**
+   * Finds the packs that contain the element, and returns their dots. Returns undefined if the
+   * collection's metadata row is corrupt.
+   */
   async packsOf(element: RecordKey): Promise<VersionVector | undefined> {
     const { kind, name } = parseElementKey(element.storageKey);
     const find = (row: Buffer | undefined): VersionVector =>
@@ -250,7 +253,10 @@ export class RecordMaintenance {
     this.#writer.write(batch, element, row, { ...status, record, localActors: noActors });
   }
 
-  /** Ends the packs with these dots. Every owner must have unpacked them. */
+  /**
+   * Marks these packs as dissolved, so that reads ignore them. Call this only after `unpack` has
+   * succeeded on every owner, or their elements would disappear.
+   */
   dissolve(meta: RecordKey, dots: VersionVector): MaybePromise<boolean> {
     const hasPack = (row: Buffer): boolean =>
       activePacksInRow(row).some(({ dot }) => coversDot(dots, dot));
