@@ -26,13 +26,13 @@ const idOffset = 5 + nonceBytes;
 const idBytes = 20;
 /** The proxy stops reading from the sender while more than this many bytes are buffered. */
 const maxBufferedBytes = 256 * 1024;
-const pollMs = 5;
 
 export class PeerLinks {
   readonly #indexes = new Map<string, number>();
   readonly #conditions = new Map<string, LinkCondition>();
   readonly #servers: Server[] = [];
   readonly #links = new Set<Link>();
+  #nextChange = Promise.withResolvers<void>();
 
   static hostOf(index: number): string {
     return `127.0.1.${index + 1}`;
@@ -58,11 +58,13 @@ export class PeerLinks {
     for (const [index, node] of nodes.entries()) {
       this.#indexes.set(await node.info('node_id'), index);
     }
+    this.#announceChange();
   }
 
   /** Sets the condition for traffic from node `from` to node `to`. */
   set(from: number, to: number, condition: LinkCondition = healthy): void {
     this.#conditions.set(`${from}>${to}`, condition);
+    this.#announceChange();
   }
 
   /** Sets the condition in both directions on every link between the two groups. */
@@ -97,8 +99,16 @@ export class PeerLinks {
     this.#links.add(link);
     target.once('close', () => this.#links.delete(link));
     dialler.unshift(hello);
-    void forward(dialler, target, () => this.#conditionOf(this.#indexOf(id), to));
-    void forward(target, dialler, () => this.#conditionOf(to, this.#indexOf(id)));
+    const changed = (): Promise<void> => this.#nextChange.promise;
+    const outbound = (): LinkCondition => this.#conditionOf(this.#indexOf(id), to);
+    const inbound = (): LinkCondition => this.#conditionOf(to, this.#indexOf(id));
+    void forward(dialler, target, { condition: outbound, changed });
+    void forward(target, dialler, { condition: inbound, changed });
+  }
+
+  #announceChange(): void {
+    this.#nextChange.resolve();
+    this.#nextChange = Promise.withResolvers();
   }
 
   /** Resolves a node id on every use, because links are established before the ids are known. */
@@ -116,6 +126,16 @@ interface Link {
   readonly dialler: string;
   readonly to: number;
   readonly sockets: readonly [Socket, Socket];
+}
+
+/** One direction of a link. */
+interface Direction {
+  condition(): LinkCondition;
+  /**
+   * Resolves when the condition may have changed. Nodes keep dialling during a cut, so polling for each
+   * of their connections would slow down the clients that share this process.
+   */
+  changed(): Promise<void>;
 }
 
 /**
@@ -148,7 +168,7 @@ async function readAtLeast(socket: Socket, count: number): Promise<Buffer> {
  * Forwards data from one socket to the other under the current condition, then propagates the
  * close.
  */
-async function forward(from: Socket, to: Socket, condition: () => LinkCondition): Promise<void> {
+async function forward(from: Socket, to: Socket, direction: Direction): Promise<void> {
   const buffered: { readonly chunk: Buffer; readonly atMs: number }[] = [];
   let bufferedBytes = 0;
   let wake = (): void => {};
@@ -167,13 +187,13 @@ async function forward(from: Socket, to: Socket, condition: () => LinkCondition)
       });
       continue;
     }
-    await waitForDelivery(next.atMs, next.chunk.length, condition);
+    await waitForDelivery(next.atMs, next.chunk.length, direction);
     if (to.destroyed) break;
     if (!to.write(next.chunk)) await waitForAny(to, ['drain', 'close']);
     bufferedBytes -= next.chunk.length;
     if (bufferedBytes <= maxBufferedBytes) from.resume();
   }
-  while (condition().isCut) await sleep(pollMs);
+  while (direction.condition().isCut) await direction.changed();
   from.destroy();
   to.destroy();
 }
@@ -182,7 +202,7 @@ async function forward(from: Socket, to: Socket, condition: () => LinkCondition)
 async function waitForDelivery(
   atMs: number,
   bytes: number,
-  condition: () => LinkCondition,
+  { condition, changed }: Direction,
 ): Promise<void> {
   const { bytesPerSecond } = condition();
   if (bytesPerSecond !== undefined) await sleep((bytes / bytesPerSecond) * 1000);
@@ -190,6 +210,6 @@ async function waitForDelivery(
     const { isCut, delayMs = 0 } = condition();
     const leftMs = atMs + delayMs - performance.now();
     if (isCut !== true && leftMs <= 0) return;
-    await sleep(isCut === true ? pollMs : leftMs);
+    await (isCut === true ? changed() : sleep(leftMs));
   }
 }
