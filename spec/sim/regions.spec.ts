@@ -798,6 +798,26 @@ describe('linked regions', () => {
       });
     }
 
+    for (const [outcome, writes, reply] of [
+      ['run a transaction that watched the key while its pack was dissolved', [], ['+PONG']],
+      ['abort that transaction if the other region has also written', ['SADD key z'], '*nil'],
+    ] as const) {
+      it(outcome, async () => {
+        await start([3, 1]);
+        await on(a, 'SADD key x y', 'SREM key x');
+        await regions.sync();
+        const client = regions.at(a).connect(0);
+        const send = (...words: string[]) => regions.time.run(client.send(...words));
+        await send('WATCH', 'key');
+        expect(await regions.total('tombstones')).to.be.above(0);
+        await on(b, ...writes);
+        await untilReaped();
+        await send('MULTI');
+        await send('PING');
+        expect(await send('EXEC')).to.deep.equal(reply);
+      });
+    }
+
     it('reap it if both have created the key, and keep changing its expiry', async () => {
       await start([2, 1]);
       await apart(async () => {
