@@ -34,6 +34,16 @@ export const regionMutants: readonly Mutant[] = [
     'this.#remote.reportGap();',
     '',
   ]),
+  mutant('gap-behind-progress', 'a gap in the millisecond of a progress report counts as closed', [
+    'cluster/regions/remote-region.ts',
+    'this.#claimedUpToMs + 1',
+    'this.#claimedUpToMs',
+  ]),
+  mutant('awaits-future-gap', 'no repair runs until a clock that has stepped back catches up', [
+    'replication/regions/region-repair.ts',
+    'if (aheadMs > retryPauseMs) return idleMs >= this.#pauseMs;',
+    '',
+  ]),
   mutant('ignores-dead-member', 'the stream of a dead member counts as delivered', [
     'cluster/regions/member-exchange.ts',
     'for (const remote of remotes()) remote.reportGap();',

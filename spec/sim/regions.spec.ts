@@ -1005,6 +1005,34 @@ describe('linked regions', () => {
       expect(await on(c, 'SET key value')).to.match(/^-CLUSTERDOWN this region has been removed/);
     });
 
+    it('pass on the writes of one that is removed just as their progress advances', async () => {
+      await start([1, 1, 1]);
+      regions.cut(a, c);
+      await on(c, 'SET key value');
+      await wait(500);
+      regions.crash(c);
+      await wait(5000);
+      const lagMs = () => regions.report(b)?.others.find(({ name }) => name === 'a')?.deliveryLagMs;
+      for (let step = 0; step < 4000 && lagMs() !== 0; step += 1) await wait(0.25);
+      expect(lagMs()).to.equal(0);
+      expect(await on(b, 'DYN.REGION REMOVE c')).to.equal('+OK');
+      await regions.sync(b);
+      expect(await on(a, 'GET key')).to.equal('value');
+    });
+
+    it('keep repairing after their clocks have stepped back', async () => {
+      await start([2, 2], { directives: { 'region-backlog-bytes': '4kb' } });
+      await regions.sync();
+      const seconds = async () => Number(((await on(a, 'TIME')) as string[])[0]);
+      const before = await seconds();
+      regions.time.stepWall(-3_600_000);
+      await wait(10_000);
+      expect(await seconds()).to.be.below(before - 3000);
+      expect(await on(a, `SET key ${'x'.repeat(10_000)}`)).to.equal('+OK');
+      await wait(70_000);
+      expect(await on(b, 'STRLEN key')).to.equal(10_000);
+    });
+
     it('keep a tombstone that another region has not stored', async () => {
       await start([1, 1]);
       await on(a, 'SET key value');

@@ -201,7 +201,7 @@ export class MemberExchange {
   #progressOf(remote: RemoteRegion): LinkProgress {
     return {
       gapAtMs: remote.gapAtMs,
-      streamedUpToMs: remote.oldestPendingMs() ?? this.#deps.system.clock.wallMs(),
+      streamedUpToMs: remote.claimProgress(),
       repairedAtMs: remote.repairedAtMs,
       unsettledAtMs: this.#unsettledAtMs,
     };

@@ -39,6 +39,8 @@ export class RemoteRegion {
   repairSlots = 0;
   /** Returns the time of the oldest write in this node's stream that the region has not stored. */
   oldestPendingMs: () => number | undefined = () => undefined;
+  /** The highest result of `claimProgress`. */
+  #claimedUpToMs = 0;
   readonly #transport: Transport;
   readonly #clock: Clock;
 
@@ -59,10 +61,20 @@ export class RemoteRegion {
   }
 
   /** Notes that the region may lack a write that is not in this node's stream. */
+  /** Returns the time before which the region has stored everything in this node's stream. */
+  claimProgress(): number {
+    const upToMs = this.oldestPendingMs() ?? this.#clock.wallMs();
+    this.#claimedUpToMs = Math.max(this.#claimedUpToMs, upToMs);
+    return upToMs;
+  }
+
+  /**
+   * A gap counts as closed once the progress has reached its time. It must therefore be later than all
+   * progress claimed so far, even within the same millisecond or after the clock has stepped back.
+   */
   reportGap(): void {
-    const nowMs = this.#clock.wallMs();
     if (this.repairedAtMs > this.gapAtMs) this.gaps += 1;
-    this.gapAtMs = Math.max(this.gapAtMs, nowMs);
+    this.gapAtMs = Math.max(this.gapAtMs, this.#clock.wallMs(), this.#claimedUpToMs + 1);
   }
 
   dropGateway(reason: string): void {

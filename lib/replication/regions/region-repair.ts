@@ -107,8 +107,10 @@ export class RegionRepair {
     const idleMs = system.clock.monotonicMs() - this.#endedAtMs;
     const fromMs = neededFromMs(this.#remote);
     if (fromMs === undefined || this.#remote.repairedAtMs >= fromMs) return idleMs >= this.#pauseMs;
-    if (system.clock.wallMs() >= fromMs)
-      return this.#failure === undefined || idleMs >= retryPauseMs;
+    const aheadMs = fromMs - system.clock.wallMs();
+    if (aheadMs <= 0) return this.#failure === undefined || idleMs >= retryPauseMs;
+    // The clock has stepped back. Until it reaches the gap again, periodic passes deliver the records.
+    if (aheadMs > retryPauseMs) return idleMs >= this.#pauseMs;
     // While gaps keep appearing, a pass closes none of them but still delivers what they left out.
     this.#firstNeededFromMs ??= fromMs;
     return fromMs - this.#firstNeededFromMs >= retryPauseMs;
