@@ -39,7 +39,7 @@ export class RemoteRegion {
   repairSlots = 0;
   /** Returns the time of the oldest write in this node's stream that the region has not stored. */
   oldestPendingMs: () => number | undefined = () => undefined;
-  /** The highest result of `claimProgress`. */
+  /** The latest time up to which this node has reported its stream as delivered. */
   #claimedUpToMs = 0;
   readonly #transport: Transport;
   readonly #clock: Clock;
@@ -60,8 +60,10 @@ export class RemoteRegion {
     return Math.abs(this.clockOffsetMs) > maxClockOffsetMs;
   }
 
-  /** Notes that the region may lack a write that is not in this node's stream. */
-  /** Returns the time before which the region has stored everything in this node's stream. */
+  /**
+   * Returns the time before which the region has stored everything in this node's stream, and records it
+   * so that `reportGap` can assign later gaps a higher time.
+   */
   claimProgress(): number {
     const upToMs = this.oldestPendingMs() ?? this.#clock.wallMs();
     this.#claimedUpToMs = Math.max(this.#claimedUpToMs, upToMs);
@@ -69,8 +71,10 @@ export class RemoteRegion {
   }
 
   /**
-   * A gap counts as closed once the progress has reached its time. It must therefore be later than all
-   * progress claimed so far, even within the same millisecond or after the clock has stepped back.
+   * Notes that the region may lack a write that is not in this node's stream.
+   *
+   * A gap counts as closed once the delivered time reaches `gapAtMs`. That must therefore exceed every
+   * time reported so far, even within the same millisecond or after the clock has stepped back.
    */
   reportGap(): void {
     if (this.repairedAtMs > this.gapAtMs) this.gaps += 1;

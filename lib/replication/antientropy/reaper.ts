@@ -91,7 +91,10 @@ const trimsPerRound = 500;
 /** An actor that has not written for this long may be trimmed from a version vector. */
 const actorIdleMs = 10_000;
 const batchesPerSort = 16;
-/** Maximum number of `unpack` entries per request. It is low because each can write 128 rows per pack. */
+/**
+ * Maximum number of `unpack` entries per confirm request. The limit is low because an owner writes a row
+ * for every element of a pack, and a pack has up to 128 elements.
+ */
 const maxUnpackEntries = 50;
 /**
  * Maximum number of confirm requests in flight. A busy node rarely grants a background time slice,

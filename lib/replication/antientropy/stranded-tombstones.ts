@@ -27,9 +27,12 @@ import type { ReaperDeps } from './reaper-deps.ts';
 
 const checkPeriodMs = 5000;
 const pageRows = 1000;
-/** A tombstone is overdue once it is this many grace periods old. Most are purged after just over one. */
+/**
+ * The age, in grace periods, at which a tombstone counts as overdue. The reaper normally purges a
+ * tombstone shortly after one grace period.
+ */
 const overdueGraces = 1.5;
-/** An overdue tombstone that remains is checked again after this many grace periods. */
+/** The interval, in grace periods, between checks of an overdue tombstone that still exists. */
 const rescanGraces = 2;
 
 export class StrandedTombstones {
