@@ -57,7 +57,7 @@ function ledgerOf(count: number): Ledger {
     receivedUpToMs: 2,
     contactAtMs: 3,
   }));
-  return { table: tableOf(count), isFilled: true, purgedUpToMs: 4, marks };
+  return { table: tableOf(count), isFilled: true, purgedUpToMs: 4, marks, leadMs: count };
 }
 
 function batchOf(count: number): Buffer {
@@ -90,13 +90,11 @@ export const regionTargets: readonly FuzzTarget[] = [
     read: decodeJoin,
   }),
   codecTarget<ReturnType<typeof decodeHeartbeat>>('region heartbeat', {
-    values: [
-      {
-        ...{ ringTag, from: 0, to: 2, table: tableOf(3), nowMs: 9, startedAtMs: 1, isFilled: true },
-        ...{ deliveredUpToMs: 8, contactAtMs: 7, completeUpToMs: 6, purgedUpToMs: 5 },
-        ...{ reapToken: 77, obstacle: 'member n1 is down', flushed: [0, 99] },
-      },
-    ],
+    values: [0, 3000].map((leadMs) => ({
+      ...{ ringTag, from: 0, to: 2, table: tableOf(3), nowMs: 9, startedAtMs: 1, isFilled: true },
+      ...{ deliveredUpToMs: 8, contactAtMs: 7, completeUpToMs: 6, purgedUpToMs: 5 },
+      ...{ reapToken: 77, obstacle: 'member n1 is down', flushed: [0, 99], leadMs },
+    })),
     write: encodeHeartbeat,
     read: decodeHeartbeat,
   }),

@@ -16,6 +16,7 @@ const links = 'cluster/regions/region-links.ts';
 const elements = 'replication/transactions/key-elements.ts';
 const emptiedKeys = 'replication/transactions/emptied-keys.ts';
 const popTombstones = 'replication/transactions/pop-tombstones.ts';
+const state = 'cluster/regions/region-state.ts';
 const stream = 'replication/regions/region-stream.ts';
 
 export const regionMutants: readonly Mutant[] = [
@@ -39,10 +40,45 @@ export const regionMutants: readonly Mutant[] = [
     'this.#claimedUpToMs + 1',
     'this.#claimedUpToMs',
   ]),
-  mutant('awaits-future-gap', 'no repair runs until a clock that has stepped back catches up', [
-    'replication/regions/region-repair.ts',
-    'if (aheadMs > retryPauseMs) return idleMs >= this.#pauseMs;',
-    '',
+  mutant('link-time-steps', 'link time steps back with ring time', [
+    state,
+    'if (stepMs > 0) this.#raiseLead',
+    'if (stepMs < 0) this.#raiseLead',
+  ]),
+  mutant('step-while-down', 'link time steps back if the clock does so between two starts', [
+    state,
+    'if (stepMs >= minStepMs)',
+    'if (stepMs >= 1e9 * minStepMs)',
+  ]),
+  mutant('own-lead', 'a region does not adopt the lead of another', [
+    links,
+    'table: beat.table, leadMs: beat.leadMs',
+    'table: beat.table',
+  ]),
+  mutant('expires-in-link-time', 'link time is compared with the expiry of a field', [
+    'server/node/regions.ts',
+    'state.toRingTime(state.completeUpToMs)',
+    'state.completeUpToMs',
+  ]),
+  mutant('wait-before-lead', 'a wait ends with older progress that has a greater lead', [
+    'server/node/regions.ts',
+    'if (state.leadMs !== since.leadMs)',
+    'if (state.leadMs < since.leadMs)',
+  ]),
+  mutant('purges-before-lead', 'a purge is dated with a lead that another region lacks', [
+    'replication/regions/reaper-relay.ts',
+    'if (!state.isLeadShared)',
+    'if (state.leadMs < 0)',
+  ]),
+  mutant('ignores-spread', 'the lag is too low while the members disagree about ring time', [
+    links,
+    'markMs - local.clockSpreadMs()',
+    'markMs',
+  ]),
+  mutant('trusts-fast-clock', 'a restarted node reports no lag for a region with a fast clock', [
+    links,
+    'sent.nowMs + sent.leadMs - ageMs',
+    'Infinity',
   ]),
   mutant('ignores-dead-member', 'the stream of a dead member counts as delivered', [
     'cluster/regions/member-exchange.ts',
@@ -150,7 +186,7 @@ export const regionMutants: readonly Mutant[] = [
     'return false;',
   ]),
   mutant('serves-before-link', 'a new region serves while pops may still leave no tombstone', [
-    'cluster/regions/region-state.ts',
+    state,
     'receivedUpToMs > linkedSinceMs',
     'receivedUpToMs > 0',
   ]),

@@ -3,13 +3,19 @@
 import { readFileSync } from 'node:fs';
 import { mock } from 'node:test';
 import { expect } from 'chai';
-import { linkKinds } from '../../lib/cluster/regions/link-messages.ts';
+import type { Deferred } from '../../lib/base/maybe-promise.ts';
+import {
+  decodeHeartbeat,
+  encodeHeartbeat,
+  linkKinds,
+} from '../../lib/cluster/regions/link-messages.ts';
 import { failedPeerCall } from '../../lib/cluster/transport/dialler.ts';
 import { peerKinds } from '../../lib/cluster/transport/peer-messages.ts';
 import { decodeBatch, encodeBatch } from '../../lib/replication/regions/record-messages.ts';
 import type { CommittedRecord } from '../../lib/replication/replicator/commit-messages.ts';
 import { maxRequeues } from '../../lib/replication/transactions/pop-tombstones.ts';
 import { ElementTracker } from '../../lib/storage/replica/collections/element-tracker.ts';
+import { simulateClockSteps } from './region-clocks.ts';
 import { briefPlan, simulateRegions } from './regions.ts';
 import { regionGraceMs, SimRegions, type SimRegionsOptions } from './sim-regions.ts';
 import { SimStorage } from './sim-storage.ts';
@@ -57,31 +63,38 @@ describe('linked regions', () => {
     heal();
     await regions.sync();
   };
+  /** Replaces a region's requests of one kind, and returns a function that ends this. */
+  const intercept = (
+    region: number,
+    kind: number,
+    send: (body: Buffer, call: (body: Buffer) => Deferred<Buffer>) => Deferred<Buffer>,
+  ) => {
+    const undo = regions.at(region).machines.map(({ regionTransport: transport }) => {
+      if (transport === undefined) throw new Error('the node has no region');
+      const call = transport.call.bind(transport);
+      transport.call = (peer, sentKind, body, timeoutMs) =>
+        sentKind === kind
+          ? send(body, (sent) => call(peer, kind, sent, timeoutMs))
+          : call(peer, sentKind, body, timeoutMs);
+      return () => (transport.call = call);
+    });
+    return () => {
+      for (const one of undo) one();
+    };
+  };
   /** Has a region omit records from what it sends, although the receiver acknowledges the rest. */
   const omit = (
     region: number,
     isOmitted: (record: CommittedRecord) => boolean,
     omitsMetadata = false,
-  ) => {
-    const undo = regions.at(region).machines.map(({ regionTransport: transport }) => {
-      if (transport === undefined) throw new Error('the node has no region');
-      const call = transport.call.bind(transport);
-      transport.call = (peer, kind, body, timeoutMs) => {
-        if (kind !== linkKinds.records) return call(peer, kind, body, timeoutMs);
-        const { metadata, records } = decodeBatch(body);
-        const kept = records.filter((record) => !isOmitted(record));
-        if (kept.length === records.length && !omitsMetadata)
-          return call(peer, kind, body, timeoutMs);
-        const batch = { metadata: omitsMetadata ? [] : metadata, records: kept };
-        const rest = encodeBatch(batch, { of: () => 0 });
-        return call(peer, kind, rest, timeoutMs).then(() => failedPeerCall('lost'));
-      };
-      return () => {
-        transport.call = call;
-      };
+  ) =>
+    intercept(region, linkKinds.records, (body, call) => {
+      const { metadata, records } = decodeBatch(body);
+      const kept = records.filter((record) => !isOmitted(record));
+      if (kept.length === records.length && !omitsMetadata) return call(body);
+      const batch = { metadata: omitsMetadata ? [] : metadata, records: kept };
+      return call(encodeBatch(batch, { of: () => 0 })).then(() => failedPeerCall('lost'));
     });
-    return () => undo.map((one) => one());
-  };
   const isElement = (name: string) => (record: CommittedRecord) =>
     record.recordKey.isElement && record.recordKey.storageKey.toString('latin1').endsWith(name);
   const untilEmpty = (among?: readonly number[]) =>
@@ -1020,19 +1033,6 @@ describe('linked regions', () => {
       expect(await on(a, 'GET key')).to.equal('value');
     });
 
-    it('keep repairing after their clocks have stepped back', async () => {
-      await start([2, 2], { directives: { 'region-backlog-bytes': '4kb' } });
-      await regions.sync();
-      const seconds = async () => Number(((await on(a, 'TIME')) as string[])[0]);
-      const before = await seconds();
-      regions.time.stepWall(-3_600_000);
-      await wait(10_000);
-      expect(await seconds()).to.be.below(before - 3000);
-      expect(await on(a, `SET key ${'x'.repeat(10_000)}`)).to.equal('+OK');
-      await wait(70_000);
-      expect(await on(b, 'STRLEN key')).to.equal(10_000);
-    });
-
     it('keep a tombstone that another region has not stored', async () => {
       await start([1, 1]);
       await on(a, 'SET key value');
@@ -1134,6 +1134,175 @@ describe('linked regions', () => {
       await on(a, 'SET key value', 'DEL key');
       await wait(4 * regionGraceMs);
       expect(await regions.total('tombstones')).to.equal(2);
+    });
+  });
+
+  describe('after a clock has stepped back', () => {
+    const hourMs = 3_600_000;
+    /** Of a cut that has lasted 8 s, less what ring time may have slewed meanwhile. */
+    const minLagMs = 7950;
+    const setClocks = (region: number, offsetMs: number) => {
+      for (const machine of regions.at(region).machines) machine.offsetMs = offsetMs;
+    };
+    /** Sets the wall clocks, and waits until ring time has followed them. */
+    const step = async (among: readonly number[], offsetMs: number) => {
+      for (const region of among) setClocks(region, offsetMs);
+      await wait(10_000);
+      for (const region of among) {
+        const [seconds] = (await on(region, 'TIME')) as string[];
+        expect(1000 * Number(seconds)).to.be.closeTo(regions.time.wallMs + offsetMs, 2000);
+      }
+    };
+    const lagMs = () => regions.report(b)?.others[0]?.lagMs;
+    const deliveryLagMs = () => regions.report(a)?.others[0]?.deliveryLagMs;
+    const restart = async (region: number, meanwhile = () => {}) => {
+      regions.crash(region);
+      meanwhile();
+      await regions.at(region).startAll();
+    };
+
+    for (const [name, among] of [
+      ['the sender', [a]],
+      ['the receiver', [b]],
+      ['both', [a, b]],
+    ] as const) {
+      it(`report the lag of a later cut, if the clock is that of ${name}`, async () => {
+        await start([2, 2]);
+        await step(among, -hourMs);
+        expect(lagMs()).to.be.below(2000);
+        regions.cut(a, b);
+        await on(a, 'SET key value');
+        await wait(8000);
+        expect(lagMs()).to.be.within(minLagMs, 10_000);
+        expect(deliveryLagMs()).to.be.within(minLagMs, 10_000);
+      });
+
+      it(`report the lag of an earlier cut, if the clock is that of ${name}`, async () => {
+        await start([2, 2]);
+        regions.cut(a, b);
+        await on(a, 'SET key value');
+        await step(among, -hourMs);
+        expect(lagMs()).to.be.at.least(minLagMs);
+        expect(deliveryLagMs()).to.be.at.least(minLagMs);
+      });
+    }
+
+    for (const seed of [18, 30, 45, 74])
+      it(`report the lag under random steps and cuts with seed ${seed}`, async () => {
+        expect(await simulateClockSteps(seed)).to.deep.equal([]);
+      });
+
+    it('report the lag if the step occurred while the region was down', async () => {
+      await start([2, 2]);
+      await wait(regionGraceMs);
+      await restart(a, () => setClocks(a, -hourMs));
+      await wait(10_000);
+      regions.cut(a, b);
+      await on(a, 'SET key value');
+      await wait(8000);
+      expect(deliveryLagMs()).to.be.within(minLagMs, 10_000);
+      expect(lagMs()).to.be.within(minLagMs, 10_000);
+    });
+
+    it('report the lag after a restart during a cut', async () => {
+      await start([2, 2]);
+      await step([b], -hourMs);
+      regions.cut(a, b);
+      await restart(b);
+      await wait(8000);
+      expect(lagMs()).to.be.within(minLagMs, 20_000);
+    });
+
+    it('repair a gap before they end a wait', async () => {
+      await start([2, 2], { directives: { 'region-backlog-bytes': '4kb' } });
+      await step([a, b], -hourMs);
+      expect(await on(a, `SET key ${'x'.repeat(10_000)}`)).to.equal('+OK');
+      expect(await on(a, 'DYN.REGION WAIT 5000')).to.equal('+OK');
+      expect(await on(b, 'STRLEN key')).to.equal(10_000);
+    });
+
+    it('do not end a wait with progress that is older than the wait', async () => {
+      await start([3, 2]);
+      const ring = regions.at(a);
+      const { host } = ring.at(2);
+      const others = regions.rings.flatMap(({ machines }) => machines.map((one) => one.host));
+      const setLinks = (action: 'cut' | 'heal') => {
+        for (const other of others.filter((one) => one !== host)) {
+          ring.network[action](host, other);
+          ring.network[action](other, host);
+        }
+      };
+      setLinks('cut');
+      await step([b], -hourMs);
+      await step([b], 0);
+      intercept(b, linkKinds.records, () => failedPeerCall('unreachable'));
+      await on(b, 'SET key value');
+      const reply = ring.begin(2, ring.session(2), 'DYN.REGION', 'WAIT', '10000');
+      setLinks('heal');
+      expect(await ring.time.run(reply)).to.match(/^-TRYAGAIN these regions may still lack/);
+      expect(await on(a, 'GET key')).to.equal(null);
+    });
+
+    it('do not take a region for restored while it has yet to adopt the lead', async () => {
+      await start([2, 2]);
+      const withoutLead = (body: Buffer) =>
+        encodeHeartbeat({ ...decodeHeartbeat(body), leadMs: 0 });
+      const resumes = [
+        intercept(a, linkKinds.heartbeat, (body, call) => call(withoutLead(body))),
+        intercept(b, linkKinds.heartbeat, (body, call) => call(body).then(withoutLead)),
+      ];
+      await step([a], -hourMs);
+      await step([a], 0);
+      await on(a, 'SET key value', 'DEL key');
+      await wait(4 * regionGraceMs);
+      for (const resume of resumes) resume();
+      await regions.untilStreaming();
+      await untilEmpty();
+    });
+
+    it('keep a field whose life the other region has extended in time', async () => {
+      await start([2, 2]);
+      await step([a, b], -hourMs);
+      await on(a, 'HSET hash kept 1 other 2', 'HPEXPIRE hash 8000 FIELDS 1 kept');
+      await apart(async () => {
+        await on(b, 'HPERSIST hash FIELDS 1 kept');
+        await wait(12_000);
+      });
+      await everywhere('HKEYS hash', ['kept', 'other']);
+    });
+
+    it('reap again, and refuse a region that is restored from before the step', async () => {
+      await start([2, 2]);
+      await on(a, 'SET key value');
+      await wait(regionGraceMs);
+      const restores = regions.at(b).machines.map(({ disk }) => {
+        const backup = new SimStorage(regions.time.timers(), regions.time.random);
+        backup.copyFrom(disk);
+        return () => disk.copyFrom(backup);
+      });
+      await step([a, b], -60_000);
+      await on(a, 'DEL key');
+      await untilEmpty();
+      await restart(b, () => {
+        for (const restore of restores) restore();
+      });
+      await wait(10_000);
+      expect(await on(a, 'GET key')).to.equal(null);
+      expect(regions.report(a)?.others[0]?.state).to.equal('refused');
+    });
+
+    it('admit and fill another region', async () => {
+      regions = new SimRegions(95, { sizes: [2, 2, 2] });
+      for (const region of [a, b]) await regions.at(region).bootstrap();
+      await regions.untilStreaming([a, b]);
+      await on(a, 'SET gone value', 'DEL gone');
+      await untilEmpty([a, b]);
+      await step([a, b], -hourMs);
+      await on(b, 'SET key value');
+      setClocks(c, -hourMs);
+      await regions.at(c).bootstrap();
+      await regions.untilStreaming();
+      await everywhere('GET key', 'value');
     });
   });
 

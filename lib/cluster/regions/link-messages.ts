@@ -6,7 +6,7 @@
  *   join       ring tag (8) | id u48 | text name | list of address -> table
  *   heartbeat  ring tag (8) | sender u48 | receiver u48 | table | times: now, start, delivered,
  *              complete, contact, purged | u8 filled | reap token u48 | text obstacle
- *              | list of flush timestamp -> a heartbeat
+ *              | list of flush timestamp | time lead, unless it is 0 -> a heartbeat
  */
 
 import { ByteWriter } from '../../base/byte-writer.ts';
@@ -18,11 +18,13 @@ import type { PeerAddress } from '../transport/transport.ts';
 import {
   readAddress,
   readFlag,
+  readLead,
   readList,
   readTable,
   readText,
   readWhole,
   writeAddress,
+  writeLead,
   writeList,
   writeTable,
   writeText,
@@ -69,10 +71,12 @@ export interface Heartbeat {
   readonly from: number;
   readonly to: number;
   readonly table: RegionTable;
+  /** The sender's ring time. The other times are link time. */
   readonly nowMs: number;
+  readonly leadMs: number;
   /** The latest start of one of the sender's members, which may have lost unsynced records. */
   readonly startedAtMs: number;
-  /** These two are the sender's `RegionMarks` for the receiver. */
+  /** These two come from the sender's `RegionMarks` for the receiver. */
   readonly deliveredUpToMs: number;
   readonly contactAtMs: number;
   /** The sender holds the writes that all other regions acknowledged before this time. */
@@ -131,7 +135,8 @@ export function encodeHeartbeat(beat: Heartbeat): Buffer {
   writer.timestamp(beat.deliveredUpToMs).timestamp(beat.completeUpToMs);
   writer.timestamp(beat.contactAtMs).timestamp(beat.purgedUpToMs);
   writeText(writer.byte(Number(beat.isFilled)).u48(beat.reapToken), beat.obstacle);
-  return writeList(writer, beat.flushed, (timestamp) => writer.timestamp(timestamp)).finish();
+  writeList(writer, beat.flushed, (timestamp) => writer.timestamp(timestamp));
+  return writeLead(writer, beat.leadMs).finish();
 }
 
 export function decodeHeartbeat(body: Buffer): Heartbeat {
@@ -150,5 +155,6 @@ export function decodeHeartbeat(body: Buffer): Heartbeat {
     reapToken: reader.u48(),
     obstacle: readText(reader),
     flushed: readList(reader, () => reader.timestamp()),
+    leadMs: reader.isAtEnd ? 0 : readLead(reader),
   }));
 }

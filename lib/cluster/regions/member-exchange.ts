@@ -48,7 +48,7 @@ export class MemberExchange {
   #unsettledAtMs = 0;
   #savedAtMs = Number.NEGATIVE_INFINITY;
   #down: readonly number[] = [];
-  #layouts = '';
+  #conditions = '';
   #next = 0;
 
   constructor(deps: MemberExchangeDeps) {
@@ -58,13 +58,18 @@ export class MemberExchange {
 
   /** Resolves once this node knows of every region that a reachable member knows of. */
   async start(): Promise<void> {
-    const { ring, system, transport } = this.#deps;
-    this.#startedAtMs = system.clock.wallMs();
+    const { remotes, ring, savePeriodMs, state, transport } = this.#deps;
+    state.startClock(savePeriodMs);
+    this.#startedAtMs = state.nowMs();
+    // Earlier gaps were dated by this machine's clock, which may be ahead of ring time.
+    for (const remote of remotes()) remote.gapAtMs = this.#startedAtMs;
     transport.handle(peerKinds.regionStatus, ({ from, body }) => {
       this.#receive(ring.numberOf(from) ?? -1, body);
       return encodeMemberStatus(this.#status());
     });
     await this.exchangeWithAll();
+    // The members may have known a greater lead.
+    this.#startedAtMs = state.nowMs();
     this.#worker.runEvery(periodMs);
   }
 
@@ -124,7 +129,7 @@ export class MemberExchange {
       this.#savedAtMs = system.clock.monotonicMs();
       state.save().listen(noop, noop);
     }
-    if (await this.#deps.holdsWritesOfLiveMembers()) this.#unsettledAtMs = system.clock.wallMs();
+    if (await this.#deps.holdsWritesOfLiveMembers()) this.#unsettledAtMs = state.nowMs();
   }
 
   #peers(): readonly number[] {
@@ -169,17 +174,19 @@ export class MemberExchange {
 
   /**
    * A member that fails or leaves takes its stream with it. W members that are out of reach may even
-   * acknowledge further writes. A layout change moves records between the members that repair.
+   * acknowledge further writes. A layout change moves records between the members that repair. A
+   * change of the lead may advance link time, so that recent writes appear to have settled.
    */
   #observeRing(): void {
-    const { minW, remotes, ring, system } = this.#deps;
+    const { minW, remotes, ring, state } = this.#deps;
     const down = ring.retained.filter((member) => this.#isGone(member));
-    const layouts = `${ring.oldest} ${ring.readLayout.version} ${ring.version}`;
-    const hasChanged = layouts !== this.#layouts || down.some((one) => !this.#down.includes(one));
+    const conditions = `${ring.oldest} ${ring.readLayout.version} ${ring.version} ${state.leadMs}`;
+    const hasChanged =
+      conditions !== this.#conditions || down.some((one) => !this.#down.includes(one));
     this.#down = down;
-    this.#layouts = layouts;
+    this.#conditions = conditions;
     if (!hasChanged && down.length < Math.min(minW(), ring.n)) return;
-    this.#unsettledAtMs = system.clock.wallMs();
+    this.#unsettledAtMs = state.nowMs();
     for (const remote of remotes()) remote.reportGap();
   }
 
@@ -216,7 +223,7 @@ export class MemberExchange {
 
   /** Only the first running member writes the list, because the others may know a different one. */
   #announceAddresses(): void {
-    const { ring, state, system } = this.#deps;
+    const { ring, state } = this.#deps;
     const { own } = state;
     const peers = this.#peers();
     const isFirst = peers.every((member) => ring.idOf(member) > ring.idOf(ring.self));
@@ -226,7 +233,7 @@ export class MemberExchange {
     const namesOf = (list: readonly PeerAddress[]): string =>
       list.map(formatPeerAddress).sort().join();
     if (namesOf(addresses) === namesOf(own.addresses)) return;
-    const addressesAtMs = Math.max(system.clock.wallMs(), own.addressesAtMs + 1);
+    const addressesAtMs = Math.max(state.nowMs(), own.addressesAtMs + 1);
     state.merge({ table: [{ ...own, addresses, addressesAtMs }] });
   }
 }

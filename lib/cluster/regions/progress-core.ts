@@ -1,7 +1,7 @@
 /**
  * Derives from the members' reports the time up to which another region holds all of this region's
  * acknowledged writes (rule: region lag). A write gets there in the stream of the member that executed
- * it, or else in a repair, in which every member sends what it holds. All times are ring time.
+ * it, or else in a repair, in which every member sends what it holds. All times are link time.
  */
 
 /** What one member reports about its link to one region. */

@@ -88,7 +88,7 @@ export class RegionAdmission {
   }
 
   #admit({ ringTag, id, name, addresses }: JoinRequest): void {
-    const { state, system } = this.#deps;
+    const { state } = this.#deps;
     if (!ringTag.equals(this.#deps.ringTag))
       throw new RedisError('ERR the seed belongs to a ring with another ring key');
     if (state.own?.isRemoved === true)
@@ -96,7 +96,7 @@ export class RegionAdmission {
     if (!state.isOldest || state.table.some((region) => region.id === id)) return;
     const problem = this.#deps.obstacle();
     if (problem !== undefined) throw new RedisError(`ERR in ${this.#deps.name}, ${problem}`);
-    const nowMs = system.clock.wallMs();
+    const nowMs = state.nowMs();
     const table = state.table.length > 0 ? state.table : [this.#firstEntry(nowMs)];
     if (currentRegions(table).some((region) => region.name === name))
       throw new RedisError(`ERR there is already a region named ${name}; remove it first`);

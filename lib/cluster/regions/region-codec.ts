@@ -3,6 +3,7 @@
  *
  *   ledger   u8 1 | table | u8 filled | time purged | list of (id u48 | time delivered
  *            | time received | time of contact)
+ *            With a lead, the first byte is 2, and `time lead` follows the list.
  *   table    list of (id u48 | text name | u8 number | time admitted | u8 removed
  *            | list of address | time of the addresses)
  *   address  text host | varint port
@@ -17,12 +18,12 @@ import { IdentityError } from '../membership/identity.ts';
 import type { PeerAddress } from '../transport/transport.ts';
 import { maxRegions, type RegionTable } from './table-core.ts';
 
-/** Replication progress between this region and another. The timestamps never decrease. */
+/** Replication progress between this region and another, in link time. It never decreases. */
 export interface RegionMarks {
   readonly id: number;
   /** The other region holds all writes that this one acknowledged before this time. */
   readonly deliveredUpToMs: number;
-  /** This region holds all writes that the other one acknowledged before this time, on its clock. */
+  /** This region holds all writes that the other one acknowledged before this time, on either clock. */
   readonly receivedUpToMs: number;
   /** The last heartbeat that both accepted. */
   readonly contactAtMs: number;
@@ -36,31 +37,35 @@ export interface Ledger {
   /** Tombstones that all regions had confirmed by this time may have been purged. */
   readonly purgedUpToMs: number;
   readonly marks: readonly RegionMarks[];
+  /** How far link time is ahead of ring time. It is 0 until a clock steps back (rule: link time). */
+  readonly leadMs: number;
 }
 
-const ledgerVersion = 1;
+const plainVersion = 1;
+const leadVersion = 2;
 const maxPort = 65_535;
 
-export function encodeLedger({ table, isFilled, purgedUpToMs, marks }: Ledger): Buffer {
-  const writer = new ByteWriter(512).byte(ledgerVersion);
+export function encodeLedger({ table, isFilled, purgedUpToMs, marks, leadMs }: Ledger): Buffer {
+  const writer = new ByteWriter(512).byte(leadMs === 0 ? plainVersion : leadVersion);
   writeTable(writer, table).byte(Number(isFilled)).timestamp(purgedUpToMs);
-  return writeList(writer, marks, ({ id, deliveredUpToMs, receivedUpToMs, contactAtMs }) =>
+  writeList(writer, marks, ({ id, deliveredUpToMs, receivedUpToMs, contactAtMs }) =>
     writer.u48(id).timestamp(deliveredUpToMs).timestamp(receivedUpToMs).timestamp(contactAtMs),
-  ).finish();
+  );
+  return writeLead(writer, leadMs).finish();
 }
 
 /** Like `decodeLedger`, but a later format is reported to the operator instead of as damage. */
 export function decodeStoredLedger(bytes: Buffer): Ledger {
-  if (bytes.length === 0 || bytes[0] === ledgerVersion) return decodeLedger(bytes);
+  if (bytes.length === 0 || isKnownVersion(bytes[0])) return decodeLedger(bytes);
   throw new IdentityError(
-    `the list of regions has format ${bytes[0]}, but this version supports only ${ledgerVersion}`,
+    `the list of regions has format ${bytes[0]}, but this version supports only ${plainVersion} and ${leadVersion}`,
   );
 }
 
 export function decodeLedger(bytes: Buffer): Ledger {
   return readWhole('a region ledger', bytes, (reader) => {
     const version = reader.byte();
-    if (version !== ledgerVersion) throw reader.error(`has unknown format ${version}`);
+    if (!isKnownVersion(version)) throw reader.error(`has unknown format ${version}`);
     return {
       table: readTable(reader),
       isFilled: readFlag(reader),
@@ -71,8 +76,24 @@ export function decodeLedger(bytes: Buffer): Ledger {
         receivedUpToMs: reader.timeMs(),
         contactAtMs: reader.timeMs(),
       })),
+      leadMs: version === leadVersion ? readLead(reader) : 0,
     };
   });
+}
+
+function isKnownVersion(version: number | undefined): boolean {
+  return version === plainVersion || version === leadVersion;
+}
+
+/** Omits a lead of 0. */
+export function writeLead(writer: ByteWriter, leadMs: number): ByteWriter {
+  return leadMs === 0 ? writer : writer.timestamp(leadMs);
+}
+
+export function readLead(reader: ByteReader): number {
+  const leadMs = reader.timeMs();
+  if (leadMs === 0) throw reader.notCanonical();
+  return leadMs;
 }
 
 export function writeTable(writer: ByteWriter, table: RegionTable): ByteWriter {

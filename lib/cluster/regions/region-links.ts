@@ -23,6 +23,8 @@ export interface LocalRegion {
   /** Throws a `RedisError` if this node cannot act as a gateway. */
   requireService(): void;
   startedAtMs(): number;
+  /** See `RingClock.spreadMs`. */
+  clockSpreadMs(): number;
   reapToken(): number;
   /** Why this ring cannot take part in reaping, or undefined if it can. */
   reapingObstacle(): string | undefined;
@@ -113,13 +115,13 @@ export class RegionLinks {
   }
 
   #refresh(): void {
-    const { network, state, system } = this.#deps;
+    const { network, state } = this.#deps;
     const others = state.own?.isRemoved === false ? state.others : [];
     // Force a repair: a removed region's last writes may have reached only some of the other regions.
     for (const remote of this.#remotes) remote.reportGap();
     this.#remotes = others.map(
       (region) =>
-        this.#find(region.id) ?? new RemoteRegion(region, network.transport, system.clock),
+        this.#find(region.id) ?? new RemoteRegion(region, network.transport, () => state.nowMs()),
     );
     for (const listener of this.#listeners) listener();
   }
@@ -136,23 +138,31 @@ export class RegionLinks {
   }
 
   async #beat(remote: RemoteRegion): Promise<void> {
-    const { network, system } = this.#deps;
+    const { network, state, system } = this.#deps;
     const peer = remote.isUp ? remote.gateway : this.#chooseGateway(remote);
     if (peer === undefined) {
       this.#fail(remote, 'no member is reachable');
       return;
     }
     const [sent, { failures }] = [this.#heartbeatFor(remote.id), remote];
+    const sentAtMs = system.clock.monotonicMs();
     this.#awaited.add(remote);
     try {
       const body = encodeHeartbeat(sent);
       const beat = await network.transport
         .call(peer, linkKinds.heartbeat, body, heartbeatTimeoutMs)
         .then(decodeHeartbeat);
-      const nowMs = system.clock.wallMs();
+      const roundTripMs = Math.ceil(system.clock.monotonicMs() - sentAtMs);
+      const aheadMs = beat.nowMs - system.clock.wallMs();
       if (!this.#accept(beat)) throw new RedisError(`ERR ${describeRefusal(remote)}`);
-      remote.roundTripMs = Math.max(0, nowMs - sent.nowMs);
-      remote.clockOffsetMs = Math.max(0, beat.nowMs - nowMs) - Math.max(0, sent.nowMs - beat.nowMs);
+      // Only a reply is known to be more recent than a time on this node's clocks.
+      const ageMs = beat.nowMs + beat.leadMs - beat.deliveredUpToMs;
+      const receivedUpToMs = Math.min(beat.deliveredUpToMs, sent.nowMs + sent.leadMs - ageMs);
+      state.raise(remote.id, { receivedUpToMs });
+      if (beat.deliveredUpToMs > 0)
+        remote.receivedAtMs = Math.max(remote.receivedAtMs, sentAtMs - ageMs);
+      remote.roundTripMs = roundTripMs;
+      remote.clockOffsetMs = Math.max(0, aheadMs) + Math.min(0, aheadMs + roundTripMs);
       if (remote.failures !== failures) return;
       if (remote.error !== '') system.log.notice('a region is reachable', { region: remote.name });
       remote.gateway = peer;
@@ -193,12 +203,12 @@ export class RegionLinks {
 
   /** Returns false if the two regions must not exchange data. */
   #accept(beat: Heartbeat): boolean {
-    const { local, state, system } = this.#deps;
+    const { local, state } = this.#deps;
     if (!beat.ringTag.equals(local.ringTag) || beat.to !== state.selfId)
       throw new RedisError('ERR the node at this address belongs to another ring');
     if (state.table.some(({ id, isRemoved }) => isRemoved && id === beat.from)) return false;
     const outdated = this.#findOutdated(beat);
-    if (outdated !== 'other') state.merge({ table: beat.table });
+    if (outdated !== 'other') state.merge({ table: beat.table, leadMs: beat.leadMs });
     const remote = this.#find(beat.from);
     if (remote === undefined) return false;
     remote.outdated = outdated;
@@ -207,8 +217,7 @@ export class RegionLinks {
     remote.heard = beat;
     for (const [db, timestamp] of beat.flushed.entries()) local.observeFlush(db, timestamp);
     state.merge({ purgedUpToMs: beat.purgedUpToMs });
-    const contactAtMs = system.clock.wallMs();
-    state.raise(remote.id, { receivedUpToMs: beat.deliveredUpToMs, contactAtMs });
+    state.raise(remote.id, { contactAtMs: state.nowMs() });
     return true;
   }
 
@@ -231,12 +240,14 @@ export class RegionLinks {
 
   #heartbeatFor(to: number): Heartbeat {
     const { local, state, system } = this.#deps;
-    const { contactAtMs, deliveredUpToMs } = state.marksOf(to);
-    const nowMs = system.clock.wallMs();
+    const { contactAtMs, deliveredUpToMs: markMs } = state.marksOf(to);
+    // The mark may be a date from a member whose ring time is ahead of this node's.
+    const deliveredUpToMs = Math.max(0, markMs - local.clockSpreadMs());
+    const [{ leadMs }, nowMs] = [state, system.clock.wallMs()];
     return {
-      ...{ ringTag: local.ringTag, from: state.selfId, to, table: state.table, nowMs },
+      ...{ ringTag: local.ringTag, from: state.selfId, to, table: state.table, nowMs, leadMs },
       ...{ deliveredUpToMs, contactAtMs, startedAtMs: local.startedAtMs() },
-      completeUpToMs: Math.min(nowMs, state.completeUpToMs),
+      completeUpToMs: Math.min(nowMs + leadMs, state.completeUpToMs),
       purgedUpToMs: state.ledger.purgedUpToMs,
       isFilled: state.isFilled,
       reapToken: local.reapToken(),

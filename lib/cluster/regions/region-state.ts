@@ -1,10 +1,16 @@
-/** This node's copy of its region's ledger: the other regions, and how far the links have come. */
+/**
+ * This node's copy of its region's ledger: the other regions, and how far the links have come.
+ *
+ * Progress is dated in link time, which is ring time plus a lead that all regions share. A node whose
+ * ring time steps back adds the step to the lead, so that link time never does (rule: link time).
+ */
 
 import { type Deferred, noop } from '../../base/maybe-promise.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import { readMirrored, sealMirrored, writeSynced } from '../membership/mirrored-rows.ts';
 import { decodeStoredLedger, encodeLedger, type Ledger, type RegionMarks } from './region-codec.ts';
+import { minStepMs, StepDetector } from './step-detector.ts';
 import {
   currentRegions,
   firstRegionId,
@@ -15,7 +21,7 @@ import {
 } from './table-core.ts';
 
 const rowName = 'regions';
-const emptyLedger: Ledger = { table: [], isFilled: false, purgedUpToMs: 0, marks: [] };
+const emptyLedger: Ledger = { table: [], isFilled: false, purgedUpToMs: 0, marks: [], leadMs: 0 };
 /** By then, the other regions have learned of a change to the table, or their progress has stopped. */
 const tableSpreadMs = 2000;
 
@@ -28,6 +34,9 @@ export class RegionState {
   #saved: Ledger;
   #others: readonly Region[];
   #changedAtMs = 0;
+  /** On the monotonic clock, because ring time may step forward afterwards. */
+  #leadChangedAtMs = Number.NEGATIVE_INFINITY;
+  #steps: StepDetector | undefined;
 
   static async load(store: Store, system: System, selfId: number): Promise<RegionState> {
     const stored = await readMirrored(store, rowName, decodeStoredLedger, system);
@@ -41,7 +50,42 @@ export class RegionState {
     this.#ledger = ledger;
     this.#saved = ledger;
     this.#others = this.#findOthers();
-    this.#changedAtMs = system.clock.wallMs();
+    this.#changedAtMs = this.nowMs();
+  }
+
+  /**
+   * Call once ring time has been initialized. If it has stepped back since the ledger was stored, link
+   * time resumes after the stored marks and the `unsavedMs` by which they may have advanced afterwards.
+   */
+  startClock(unsavedMs: number): void {
+    const { marks } = this.#ledger;
+    const storedMs = marks.flatMap((one) => [one.deliveredUpToMs, one.contactAtMs]);
+    const stepMs = Math.max(0, ...storedMs) - this.nowMs();
+    if (stepMs >= minStepMs) this.#raiseLead(this.leadMs + stepMs + Math.ceil(unsavedMs));
+    this.#steps = new StepDetector(this.#system.clock);
+    this.#changedAtMs = this.nowMs();
+  }
+
+  /** Returns link time. */
+  nowMs(): number {
+    const { leadMs } = this;
+    return this.#system.clock.wallMs() + leadMs;
+  }
+
+  /** How far link time is ahead of ring time, including any step that has just occurred. */
+  get leadMs(): number {
+    const stepMs = this.#steps?.takeStepMs() ?? 0;
+    if (stepMs > 0) this.#raiseLead(this.#ledger.leadMs + stepMs);
+    return this.#ledger.leadMs;
+  }
+
+  /** True once the members of all regions have reported progress since the lead last changed. */
+  get isLeadShared(): boolean {
+    const changedAtMs = this.nowMs() - (this.#system.clock.monotonicMs() - this.#leadChangedAtMs);
+    return this.#others.every(({ id }) => {
+      const { deliveredUpToMs, receivedUpToMs } = this.marksOf(id);
+      return Math.min(deliveredUpToMs, receivedUpToMs) >= changedAtMs;
+    });
   }
 
   get ledger(): Ledger {
@@ -71,7 +115,7 @@ export class RegionState {
     return this.#others.length > 0 || !this.isFilled;
   }
 
-  /** The time from which every member is assumed to know of another region, if there is one. */
+  /** The link time from which every member is assumed to know of another region, if there is one. */
   get linkedSinceMs(): number | undefined {
     const [, second] = currentRegions(this.table);
     return second && second.admittedAtMs + tableSpreadMs;
@@ -86,7 +130,7 @@ export class RegionState {
     return (currentRegions(this.table)[0]?.id ?? firstRegionId) === this.selfId;
   }
 
-  /** This region holds the writes that all others acknowledged before this time. */
+  /** This region holds the writes that all others acknowledged before this link time. */
   get completeUpToMs(): number {
     if (!this.isFilled) return 0;
     return Math.min(...this.#others.map(({ id }) => this.marksOf(id).receivedUpToMs));
@@ -99,6 +143,11 @@ export class RegionState {
   get gaplessUpToMs(): number {
     const { completeUpToMs } = this;
     return completeUpToMs >= this.#changedAtMs + tableSpreadMs ? completeUpToMs : 0;
+  }
+
+  /** Converts a mark. One that is older than the lead comes out too early, which is safe. */
+  toRingTime(linkMs: number): number {
+    return Math.max(0, linkMs - this.leadMs);
   }
 
   marksOf(id: number): RegionMarks {
@@ -121,22 +170,24 @@ export class RegionState {
 
   /** Adds what another node knows. A change to the list of regions is stored at once. */
   merge(theirs: Partial<Ledger>): void {
+    const other = { ...emptyLedger, ...theirs };
+    if (other.leadMs > this.leadMs) this.#raiseLead(other.leadMs);
     const { version } = this;
     const before = this.#ledger;
-    const other = { ...emptyLedger, ...theirs };
     const table = other.table.length === 0 ? before.table : mergeTables(before.table, other.table);
     const marks = currentRegions(table).map(({ id }) =>
       laterMarks(marksIn(before, id), marksIn(other, id)),
     );
     const purgedUpToMs = Math.max(before.purgedUpToMs, other.purgedUpToMs);
-    this.#ledger = { table, isFilled: before.isFilled || other.isFilled, purgedUpToMs, marks };
+    const isFilled = before.isFilled || other.isFilled;
+    this.#ledger = { ...before, table, isFilled, purgedUpToMs, marks };
     this.#others = this.#findOthers();
     if (!this.isFilled && this.#hasReceivedAll())
       this.#ledger = { ...this.#ledger, isFilled: true };
     if (this.#ledger.isFilled !== before.isFilled || this.version !== version)
       this.save().listen(noop, noop);
     if (this.version === version) return;
-    this.#changedAtMs = this.#system.clock.wallMs();
+    this.#changedAtMs = this.nowMs();
     const regions = currentRegions(table).map(({ name }) => name);
     this.#system.log.notice('the list of regions has changed', { regions });
     for (const listener of this.#listeners) listener();
@@ -148,6 +199,12 @@ export class RegionState {
     return writeSynced(this.#store, rows).then(() => {
       this.#saved = ledger;
     });
+  }
+
+  #raiseLead(leadMs: number): void {
+    this.#ledger = { ...this.#ledger, leadMs };
+    this.#leadChangedAtMs = this.#system.clock.monotonicMs();
+    if (this.own !== undefined) this.save().listen(noop, noop);
   }
 
   /**

@@ -4,7 +4,6 @@
  */
 
 import type { Deferred } from '../../base/maybe-promise.ts';
-import type { Clock } from '../../base/runtime/interfaces.ts';
 import { failedPeerCall } from '../transport/dialler.ts';
 import type { PeerId, Transport } from '../transport/transport.ts';
 import type { Heartbeat } from './link-messages.ts';
@@ -30,6 +29,8 @@ export class RemoteRegion {
   roundTripMs = 0;
   /** How far the region's clock is certainly ahead of this one's, or behind if negative. */
   clockOffsetMs = 0;
+  /** Like `RegionMarks.receivedUpToMs`, but on the monotonic clock, and so unaffected by any offset. */
+  receivedAtMs = Number.NEGATIVE_INFINITY;
   /** These two are part of this node's `LinkProgress`. */
   gapAtMs: number;
   repairedAtMs = 0;
@@ -42,14 +43,19 @@ export class RemoteRegion {
   /** The latest time up to which this node has reported its stream as delivered. */
   #claimedUpToMs = 0;
   readonly #transport: Transport;
-  readonly #clock: Clock;
+  /** Returns link time. */
+  readonly #nowMs: () => number;
 
-  constructor(region: Pick<RemoteRegion, 'id' | 'name'>, transport: Transport, clock: Clock) {
+  constructor(
+    region: Pick<RemoteRegion, 'id' | 'name'>,
+    transport: Transport,
+    nowMs: () => number,
+  ) {
     this.id = region.id;
     this.name = region.name;
     this.#transport = transport;
-    this.#clock = clock;
-    this.gapAtMs = clock.wallMs();
+    this.#nowMs = nowMs;
+    this.gapAtMs = nowMs();
   }
 
   get isUp(): boolean {
@@ -65,7 +71,7 @@ export class RemoteRegion {
    * so that `reportGap` can assign later gaps a higher time.
    */
   claimProgress(): number {
-    const upToMs = this.oldestPendingMs() ?? this.#clock.wallMs();
+    const upToMs = this.oldestPendingMs() ?? this.#nowMs();
     this.#claimedUpToMs = Math.max(this.#claimedUpToMs, upToMs);
     return upToMs;
   }
@@ -74,11 +80,11 @@ export class RemoteRegion {
    * Notes that the region may lack a write that is not in this node's stream.
    *
    * A gap counts as closed once the delivered time reaches `gapAtMs`. That must therefore exceed every
-   * time reported so far, even within the same millisecond or after the clock has stepped back.
+   * time reported so far, even one from the same millisecond.
    */
   reportGap(): void {
     if (this.repairedAtMs > this.gapAtMs) this.gaps += 1;
-    this.gapAtMs = Math.max(this.gapAtMs, this.#clock.wallMs(), this.#claimedUpToMs + 1);
+    this.gapAtMs = Math.max(this.gapAtMs, this.#nowMs(), this.#claimedUpToMs + 1);
   }
 
   dropGateway(reason: string): void {

@@ -14,7 +14,7 @@ export interface Region {
   readonly name: string;
   /** Below `maxRegions`, and unique among the regions that are not removed. */
   readonly number: number;
-  /** 0 for the first region. */
+  /** In link time, or 0 for the first region. */
   readonly admittedAtMs: number;
   readonly isRemoved: boolean;
   /** The members' region ports. The list with the later `addressesAtMs` wins. */

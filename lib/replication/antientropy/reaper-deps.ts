@@ -45,7 +45,8 @@ export interface SharedReaping {
   serve(ring: ReaperRing, client: ReaperSteps): void;
   /** Throws a `RedisError` unless a purge would leave this region distinguishable from a restored one. */
   requireRecentContact(): void;
-  /** Called by the driver before it purges the records that were confirmed by this ring time. */
+  linkTimeMs(): number;
+  /** Called by the driver before it purges the records that were confirmed by this link time. */
   onPurge(confirmedUpToMs: number): void;
   onPurged(recordKey: RecordKey, hash: Hash64): void;
 }

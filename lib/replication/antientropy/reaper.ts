@@ -327,13 +327,13 @@ export class Reaper {
    * records keep waiting, and their confirmation stays valid.
    */
   async #purgeAfterGrace(): Promise<void> {
-    const { system } = this.#deps;
-    const cutoffMs = system.clock.monotonicMs() - this.#deps.graceMs;
+    const { graceMs, shared, system } = this.#deps;
+    const cutoffMs = system.clock.monotonicMs() - graceMs;
     const eligible = [...this.#waiting].filter(({ confirmedAtMs }) => confirmedAtMs <= cutoffMs);
     if (eligible.length === 0) return;
-    const confirmedUpToMs = system.clock.wallMs() - this.#deps.graceMs;
+    const confirmedUpToMs = (shared?.linkTimeMs() ?? 0) - graceMs;
     const blockedSlots = await this.#straySlots(true);
-    this.#deps.shared?.onPurge(confirmedUpToMs);
+    shared?.onPurge(confirmedUpToMs);
     for (const batch of this.#sorted(eligible)) {
       this.#waiting.delete(batch);
       const { entries } = decodePurgeEntries(batch.message);

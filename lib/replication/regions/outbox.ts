@@ -15,9 +15,13 @@ import { encodeBatch } from './record-messages.ts';
 
 export interface OutboxBatch {
   readonly body: Buffer;
-  /** When its first row was committed, in ring time and on the monotonic clock. */
-  readonly wallMs: number;
+  /** When its first row was committed, in link time and on the monotonic clock. */
+  readonly linkMs: number;
   readonly monotonicMs: number;
+}
+
+export interface OutboxDeps extends QuorumReadDeps {
+  linkTimeMs(): number;
 }
 
 export interface OutboxListener {
@@ -43,7 +47,7 @@ export const targetBatchBytes: number = 256 * 1024;
 const splitFactor = 4;
 
 export class Outbox {
-  readonly #deps: QuorumReadDeps;
+  readonly #deps: OutboxDeps;
   readonly #listener: OutboxListener;
   #open: Draft | undefined;
   /** Closed drafts that wait for their metadata, oldest first. */
@@ -51,14 +55,14 @@ export class Outbox {
   #timer: Timer | undefined;
   #closedAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(deps: QuorumReadDeps, listener: OutboxListener) {
+  constructor(deps: OutboxDeps, listener: OutboxListener) {
     this.#deps = deps;
     this.#listener = listener;
   }
 
   /** The commit time of the oldest row that is in no batch yet. */
-  get oldestWallMs(): number | undefined {
-    return (this.#closed[0] ?? this.#open)?.wallMs;
+  get oldestLinkMs(): number | undefined {
+    return (this.#closed[0] ?? this.#open)?.linkMs;
   }
 
   add(rows: readonly (OutgoingRecord & { readonly row: Buffer })[]): void {
@@ -97,7 +101,7 @@ export class Outbox {
     return {
       records: new Map(),
       bytes: 0,
-      wallMs: clock.wallMs(),
+      linkMs: this.#deps.linkTimeMs(),
       monotonicMs,
     };
   }
@@ -106,12 +110,12 @@ export class Outbox {
     // The transaction that has closed the draft stores its rows later in this tick.
     await Promise.resolve();
     for (let [draft] = this.#closed; draft !== undefined; [draft] = this.#closed) {
-      const { wallMs, monotonicMs } = draft;
+      const { linkMs, monotonicMs } = draft;
       const records = [...draft.records.values()];
       try {
         const metadata = await readMetadataFor(this.#deps, records);
         const body = encodeBatch({ metadata, records }, this.#deps.replica.flushed);
-        this.#listener.onBatch({ body, wallMs, monotonicMs });
+        this.#listener.onBatch({ body, linkMs, monotonicMs });
         this.#closed.shift();
       } catch (error) {
         if (!isTransientError(error)) throw error;

@@ -11,7 +11,6 @@ import { ByteWriter } from '../../base/byte-writer.ts';
 import { emptyBytes, ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
-import type { Clock } from '../../base/runtime/interfaces.ts';
 import { linkKinds } from '../../cluster/regions/link-messages.ts';
 import { readList, readWhole, writeList } from '../../cluster/regions/region-codec.ts';
 import type { RegionLinks } from '../../cluster/regions/region-links.ts';
@@ -39,7 +38,6 @@ export interface RelayedStep {
 export interface ReaperRelayDeps {
   readonly links: Pick<RegionLinks, 'handle' | 'reapingBlocker' | 'reapingObstacle' | 'remotes'>;
   readonly purges: RecentPurges;
-  readonly clock: Clock;
   readonly graceMs: number;
   readonly state: RegionState;
   /** See `Heartbeat.reapToken`. */
@@ -89,13 +87,21 @@ export class ReaperRelay implements SharedReaping {
     };
   }
 
-  /** What this node has stored must stay ahead of `purgedUpToMs` (rule: restored regions). */
+  linkTimeMs(): number {
+    return this.#deps.state.nowMs();
+  }
+
+  /**
+   * What this node has stored must stay ahead of `purgedUpToMs` (rule: restored regions). That holds only
+   * if it checks its contacts against the same link time as the driver.
+   */
   requireRecentContact(): void {
-    const { clock, graceMs, state } = this.#deps;
+    const { graceMs, state } = this.#deps;
     const isRecent = ({ id }: { readonly id: number }): boolean =>
-      state.savedContactAtMs(id) >= clock.wallMs() - graceMs / 2;
+      state.savedContactAtMs(id) >= state.nowMs() - graceMs / 2;
     if (!state.others.every(isRecent))
       throw new RedisError('ERR this node has not stored a recent contact with every region');
+    if (!state.isLeadShared) throw new RedisError('ERR a clock has just stepped back');
   }
 
   onPurge(purgedUpToMs: number): void {

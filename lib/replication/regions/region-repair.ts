@@ -52,6 +52,7 @@ export interface RegionRepairDeps extends QuorumReadDeps {
   readonly maxAgeMs: number;
   /** True while this node's disk may be an outdated copy. */
   mayHaveStaleDisk(): boolean;
+  linkTimeMs(): number;
   /** See `repairNeededFrom`. */
   neededFromMs(remote: RemoteRegion): number | undefined;
 }
@@ -102,15 +103,12 @@ export class RegionRepair {
   }
 
   #isDue(): boolean {
-    const { mayHaveStaleDisk, neededFromMs, system, trees } = this.#deps;
+    const { linkTimeMs, mayHaveStaleDisk, neededFromMs, system, trees } = this.#deps;
     if (!this.#remote.isUp || !trees.complete || mayHaveStaleDisk()) return false;
     const idleMs = system.clock.monotonicMs() - this.#endedAtMs;
     const fromMs = neededFromMs(this.#remote);
     if (fromMs === undefined || this.#remote.repairedAtMs >= fromMs) return idleMs >= this.#pauseMs;
-    const aheadMs = fromMs - system.clock.wallMs();
-    if (aheadMs <= 0) return this.#failure === undefined || idleMs >= retryPauseMs;
-    // The clock has stepped back. Until it reaches the gap again, periodic passes deliver the records.
-    if (aheadMs > retryPauseMs) return idleMs >= this.#pauseMs;
+    if (fromMs <= linkTimeMs()) return this.#failure === undefined || idleMs >= retryPauseMs;
     // While gaps keep appearing, a pass closes none of them but still delivers what they left out.
     this.#firstNeededFromMs ??= fromMs;
     return fromMs - this.#firstNeededFromMs >= retryPauseMs;
@@ -119,7 +117,7 @@ export class RegionRepair {
   async #pass(): Promise<void> {
     const { clock } = this.#deps.system;
     const remote = this.#remote;
-    const startedAtMs = clock.wallMs();
+    const startedAtMs = this.#deps.linkTimeMs();
     const sinceMs = clock.monotonicMs();
     const slots = this.#ownedSlots();
     this.#failure = undefined;

@@ -21,7 +21,7 @@ import { RegionStream } from './region-stream.ts';
 
 export interface RegionReplicationDeps
   extends RegionMergeDeps,
-    Pick<RegionRepairDeps, 'mayHaveStaleDisk' | 'neededFromMs'> {
+    Pick<RegionRepairDeps, 'linkTimeMs' | 'mayHaveStaleDisk' | 'neededFromMs'> {
   readonly links: RegionLinks;
   /** The reaper's grace period, within which every record must have arrived. */
   readonly graceMs: number;
@@ -118,13 +118,15 @@ export class RegionReplication implements RegionHooks {
 
   linkedSince(): Timestamp {
     const { linkedSinceMs } = this.#state;
-    return linkedSinceMs === undefined ? Number.POSITIVE_INFINITY : timestampFromMs(linkedSinceMs);
+    if (linkedSinceMs === undefined) return Number.POSITIVE_INFINITY;
+    return timestampFromMs(this.#state.toRingTime(linkedSinceMs));
   }
 
   /** A write gets its timestamp before it is acknowledged, which can take two request timeouts. */
   gaplessUpTo(): Timestamp {
     const { deps } = this.#started();
-    const upToMs = Math.min(this.#state.gaplessUpToMs, deps.system.clock.wallMs());
+    const state = this.#state;
+    const upToMs = state.toRingTime(Math.min(state.gaplessUpToMs, state.nowMs()));
     if (upToMs === 0) return 0;
     return timestampFromMs(upToMs - 2 * deps.settings().timeoutMs - maxClockOffsetMs);
   }
@@ -162,7 +164,7 @@ export class RegionReplication implements RegionHooks {
       if (!links.remotes.includes(remote)) void this.#stopSender(remote);
     for (const remote of links.remotes.filter((one) => !this.#senders.has(one))) {
       const stream = new RegionStream(remote, system, { maxAgeMs, maxBytes: maxBacklogBytes });
-      remote.oldestPendingMs = () => stream.oldestWallMs ?? outbox.oldestWallMs;
+      remote.oldestPendingMs = () => stream.oldestLinkMs ?? outbox.oldestLinkMs;
       // The writes before this moment have entered no stream.
       remote.reportGap();
       this.#senders.set(remote, {
@@ -175,7 +177,7 @@ export class RegionReplication implements RegionHooks {
   /** The stream is gone, so this node must not claim any further progress. */
   #stopSender(remote: RemoteRegion): Promise<void> | undefined {
     const sender = this.#senders.get(remote);
-    const stoppedAtMs = remote.oldestPendingMs() ?? this.#started().deps.system.clock.wallMs();
+    const stoppedAtMs = remote.oldestPendingMs() ?? this.#state.nowMs();
     remote.oldestPendingMs = () => stoppedAtMs;
     this.#senders.delete(remote);
     sender?.stream.stop();

@@ -46,8 +46,8 @@ export class RegionStream {
   }
 
   /** The commit time of the oldest row that the region has not stored. */
-  get oldestWallMs(): number | undefined {
-    return this.#entries[0]?.batch.wallMs;
+  get oldestLinkMs(): number | undefined {
+    return this.#entries[0]?.batch.linkMs;
   }
 
   add(batch: OutboxBatch): void {

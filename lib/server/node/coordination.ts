@@ -171,6 +171,7 @@ export class Coordination {
         config: deps.config,
         pubsub: deps.pubsub,
         commits: this.operations.commits,
+        clockSpreadMs: () => deps.ringClock.spreadMs,
         mayHaveStaleDisk: () => this.#movement.mayHaveStaleDisk,
         requireService: () => this.servingGuard.requireService('keep'),
       });

@@ -34,7 +34,7 @@ import { minWriteQuorum } from './ring-settings.ts';
 export interface RegionsDeps
   extends Omit<
     RegionReplicationDeps,
-    'links' | 'maxBacklogBytes' | 'neededFromMs' | 'onMerged' | 'purges'
+    'links' | 'linkTimeMs' | 'maxBacklogBytes' | 'neededFromMs' | 'onMerged' | 'purges'
   > {
   readonly config: Config;
   readonly topology: Topology;
@@ -47,6 +47,8 @@ export interface RegionsDeps
   /** The nodes that may hold data, as in `ReaperRing`. */
   holders(): readonly string[];
   isLayoutStable(): boolean;
+  /** See `RingClock.spreadMs`. */
+  clockSpreadMs(): number;
 }
 
 const joining: Refusal = {
@@ -108,7 +110,7 @@ export class Regions implements RegionDeps {
     this.#channels = new RegionChannels(this.#links);
     this.#purges = new RecentPurges(system.clock);
     this.reaping = new ReaperRelay({
-      ...{ state, graceMs, links: this.#links, purges: this.#purges, clock: system.clock },
+      ...{ state, graceMs, links: this.#links, purges: this.#purges },
       reapToken: local.reapToken,
     });
   }
@@ -120,6 +122,7 @@ export class Regions implements RegionDeps {
       ...this.#deps,
       links: this.#links,
       purges: this.#purges,
+      linkTimeMs: () => state.nowMs(),
       maxBacklogBytes: () => config.number('region-backlog-bytes'),
       neededFromMs: (remote) => this.#members.repairNeededFromMs(remote),
       onMerged: (records) => this.onMerged(records),
@@ -172,12 +175,14 @@ export class Regions implements RegionDeps {
   }
 
   get completeUpToMs(): number {
-    return this.#deps.state.completeUpToMs;
+    const { state } = this.#deps;
+    return state.toRingTime(state.completeUpToMs);
   }
 
   /** True if this region may lack writes of the others that are older than a few seconds. */
   get isBehind(): boolean {
-    return this.#deps.state.gaplessUpToMs < this.#deps.system.clock.wallMs() - streamingLagMs;
+    const { state } = this.#deps;
+    return state.gaplessUpToMs < state.nowMs() - streamingLagMs;
   }
 
   publish(message: RegionMessage): void {
@@ -204,11 +209,14 @@ export class Regions implements RegionDeps {
   async wait(timeoutMs: number, isCancelled: () => boolean): Promise<readonly string[]> {
     const { state, system } = this.#deps;
     if (state.own?.isRemoved === true) throw new RedisError('ERR this region has been removed');
-    const aheadMs = this.#links.remotes.map((remote) => remote.clockOffsetMs + remote.roundTripMs);
-    const targetMs = system.clock.wallMs() + Math.max(0, ...aheadMs) + waitPollMs;
+    let since = { leadMs: state.leadMs, atMs: state.nowMs() };
     const endMs =
       timeoutMs === 0 ? Number.POSITIVE_INFINITY : system.clock.monotonicMs() + timeoutMs;
     for (;;) {
+      // Progress that was reported with a greater lead may exceed the target although it is older.
+      if (state.leadMs !== since.leadMs) since = { leadMs: state.leadMs, atMs: state.nowMs() };
+      const aheadMs = this.#links.remotes.map((one) => one.clockOffsetMs + one.roundTripMs);
+      const targetMs = since.atMs + Math.max(0, ...aheadMs) + waitPollMs;
       const behind = this.#links.remotes
         .filter(({ heard }) => (heard?.completeUpToMs ?? 0) < targetMs)
         .map(({ name }) => name);
@@ -245,14 +253,16 @@ export class Regions implements RegionDeps {
     const { deliveredUpToMs, receivedUpToMs } = state.marksOf(remote.id);
     const pair = state.table.filter(({ id }) => id === remote.id || id === state.selfId);
     const linkedAtMs = Math.max(...pair.map(({ admittedAtMs }) => admittedAtMs));
-    const nowMs = system.clock.wallMs();
-    const lagMs = Math.max(0, nowMs + remote.clockOffsetMs - (receivedUpToMs || linkedAtMs));
+    const nowMs = state.nowMs();
+    const lagMs = Number.isFinite(remote.receivedAtMs)
+      ? Math.ceil(system.clock.monotonicMs() - remote.receivedAtMs)
+      : nowMs - (receivedUpToMs || linkedAtMs);
     const deliveryLagMs = Math.max(0, nowMs - (deliveredUpToMs || linkedAtMs));
     return {
       name: remote.name,
       state: this.#stateOf(remote, Math.max(lagMs, deliveryLagMs)),
       detail: remote.isUp ? '' : remote.error,
-      lagMs,
+      lagMs: Math.max(0, lagMs),
       deliveryLagMs,
       backlogBytes: replication.backlogBytes(remote),
       gaps: remote.gaps,
@@ -311,6 +321,7 @@ export class Regions implements RegionDeps {
           throw new RedisError('ERR most members of the region are down');
       },
       startedAtMs: () => this.#members.startedAtMs,
+      clockSpreadMs: deps.clockSpreadMs,
       reapToken: () =>
         system.hashes
           .sha256(Buffer.from(`${ring.version} ${holders().toSorted()}`))

@@ -21,20 +21,25 @@ const regionOf = (id: number, name: string, number: number): Region => ({
 const [east, west, north] = [regionOf(0, 'east', 0), regionOf(7, 'west', 1), regionOf(9, 'n', 2)];
 
 describe('the region ledger', () => {
-  it('reads and writes format 1', () => {
-    const stored = readFileSync(join(root, 'spec/fixtures/regions-v1'), 'utf8').trim();
-    const ledger = {
-      table: [east, west, asRemoved(north)],
-      isFilled: true,
-      purgedUpToMs: 6000,
-      marks: [{ id: 7, deliveredUpToMs: 7000, receivedUpToMs: 8000, contactAtMs: 9000 }],
-    };
-    expect(decodeStoredLedger(Buffer.from(stored, 'hex'))).to.deep.equal(ledger);
-    expect(encodeLedger(ledger).toString('hex')).to.equal(stored);
-  });
+  for (const [version, leadMs] of [
+    [1, 0],
+    [2, 3_600_000],
+  ] as const)
+    it(`reads and writes format ${version}`, () => {
+      const stored = readFileSync(join(root, `spec/fixtures/regions-v${version}`), 'utf8').trim();
+      const ledger = {
+        table: [east, west, asRemoved(north)],
+        isFilled: true,
+        purgedUpToMs: 6000,
+        marks: [{ id: 7, deliveredUpToMs: 7000, receivedUpToMs: 8000, contactAtMs: 9000 }],
+        leadMs,
+      };
+      expect(decodeStoredLedger(Buffer.from(stored, 'hex'))).to.deep.equal(ledger);
+      expect(encodeLedger(ledger).toString('hex')).to.equal(stored);
+    });
 
   it('names a format that it cannot read', () => {
-    expect(() => decodeStoredLedger(Buffer.of(2))).to.throw(IdentityError, 'has format 2');
+    expect(() => decodeStoredLedger(Buffer.of(3))).to.throw(IdentityError, 'has format 3');
   });
 
   it('merges tables in any order without undoing a removal', async () => {

@@ -8,14 +8,14 @@ describe('a gap in the stream to a region', () => {
   for (const [when, stepMs] of [
     ['after the last progress report', 10],
     ['in the millisecond of the last progress report', 0],
-    ['after the clock has stepped back', -5000],
+    ['after a small correction of the clock', -50],
   ] as const) {
     it(`requires a repair if it occurs ${when}`, () => {
       const time = new VirtualTime(1);
       const remote = new RemoteRegion(
         { id: 1, name: 'west' },
         {} as Transport,
-        time.system().clock,
+        time.system().clock.wallMs,
       );
       const needsRepair = (deliveredMs: number): boolean => {
         const progress = { streamedUpToMs: deliveredMs, repairedAtMs: 0, unsettledAtMs: 0 };
