@@ -182,19 +182,19 @@ export class ElementTracker {
     enqueue(this.#empty, meta);
   }
 
-  /** True if the collection exists but has no elements. Returns undefined if it is not cached. */
+  /** True if the collection exists but has no elements. Returns undefined if only a load can tell. */
   #isEmptyCollection(meta: RecordKey): boolean | undefined {
     const row = this.#collectionRow(meta);
     if (row === undefined || storedCollectionKind(row) === elementKinds.stream) return false;
     // Expired keys are left to the reaper, which removes their elements and then purges them.
     if (readRecordStatus(row).state === 'expired') return false;
-    // The row may be outdated, so its packs must not be cached.
-    const collection = isPackedRow(row)
-      ? this.collections.peek(meta)
-      : this.collections.find(meta, row);
+    // A newer row may await its commit, so no collection may be created and cached from this one.
+    const collection = this.collections.peek(meta);
+    if (collection === undefined)
+      return isPackedRow(row) || this.#options.mayHoldElements(meta) ? undefined : true;
     // If an uncommitted transaction has emptied the collection, it also deletes the key.
-    if (collection?.hasUnwrittenChanges) return false;
-    return collection && collection.of(storedCollectionKind(row)).size === 0;
+    if (collection.hasUnwrittenChanges) return false;
+    return collection.of(storedCollectionKind(row)).size === 0;
   }
 
   /** Queues a key whose snapshot chunks may never be referenced. */
