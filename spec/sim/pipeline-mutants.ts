@@ -106,4 +106,16 @@ export const pipelineMutants: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'caches-outdated-row',
+    why: 'a collection is cached without the pack of a row that awaits its commit',
+    spec: 'spec/storage/replica/empty-collections.spec.ts',
+    edits: [
+      {
+        file: 'lib/storage/replica/collections/element-tracker.ts',
+        find: 'const collection = this.collections.peek(meta);',
+        replace: 'const collection = this.collections.find(meta, row);',
+      },
+    ],
+  },
 ];
