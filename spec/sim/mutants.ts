@@ -469,7 +469,7 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/antientropy/reaper.ts',
-        find: 'system.clock.monotonicMs() - this.#deps.graceMs;',
+        find: 'system.clock.monotonicMs() - graceMs;',
         replace: 'system.clock.monotonicMs();',
       },
     ],

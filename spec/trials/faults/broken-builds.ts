@@ -61,7 +61,7 @@ export const brokenBuilds: readonly Mutant[] = [
       },
       {
         file: 'lib/replication/antientropy/reaper.ts',
-        find: 'system.clock.monotonicMs() - this.#deps.graceMs;',
+        find: 'system.clock.monotonicMs() - graceMs;',
         replace: 'system.clock.monotonicMs() - 5000;',
       },
       {
