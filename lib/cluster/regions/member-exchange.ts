@@ -61,14 +61,14 @@ export class MemberExchange {
     const { remotes, ring, savePeriodMs, state, transport } = this.#deps;
     state.startClock(savePeriodMs);
     this.#startedAtMs = state.nowMs();
-    // Earlier gaps were dated by this machine's clock, which may be ahead of ring time.
+    // These were set before ring time was initialized, from a local clock that may be far ahead.
     for (const remote of remotes()) remote.gapAtMs = this.#startedAtMs;
     transport.handle(peerKinds.regionStatus, ({ from, body }) => {
       this.#receive(ring.numberOf(from) ?? -1, body);
       return encodeMemberStatus(this.#status());
     });
     await this.exchangeWithAll();
-    // The members may have known a greater lead.
+    // The exchange may have raised the lead, and with it link time.
     this.#startedAtMs = state.nowMs();
     this.#worker.runEvery(periodMs);
   }

@@ -155,7 +155,8 @@ export class RegionLinks {
       const roundTripMs = Math.ceil(system.clock.monotonicMs() - sentAtMs);
       const aheadMs = beat.nowMs - system.clock.wallMs();
       if (!this.#accept(beat)) throw new RedisError(`ERR ${describeRefusal(remote)}`);
-      // Only a reply is known to be more recent than a time on this node's clocks.
+      // Translate the region's progress to local clocks. The reply was created after the request was
+      // sent, so subtracting its age from the send time never overstates that progress.
       const ageMs = beat.nowMs + beat.leadMs - beat.deliveredUpToMs;
       const receivedUpToMs = Math.min(beat.deliveredUpToMs, sent.nowMs + sent.leadMs - ageMs);
       state.raise(remote.id, { receivedUpToMs });
@@ -241,7 +242,7 @@ export class RegionLinks {
   #heartbeatFor(to: number): Heartbeat {
     const { local, state, system } = this.#deps;
     const { contactAtMs, deliveredUpToMs: markMs } = state.marksOf(to);
-    // The mark may be a date from a member whose ring time is ahead of this node's.
+    // The timestamp may come from a member whose clock is ahead, so allow for that difference.
     const deliveredUpToMs = Math.max(0, markMs - local.clockSpreadMs());
     const [{ leadMs }, nowMs] = [state, system.clock.wallMs()];
     return {

@@ -54,8 +54,10 @@ export class RegionState {
   }
 
   /**
-   * Call once ring time has been initialized. If it has stepped back since the ledger was stored, link
-   * time resumes after the stored marks and the `unsavedMs` by which they may have advanced afterwards.
+   * Starts to detect backward steps. Call it once ring time has been initialized.
+   *
+   * If the stored timestamps lie in the future, the clock stepped back while this node was down. The lead
+   * is then raised past them, plus `unsavedMs` for progress that was reported but not yet stored.
    */
   startClock(unsavedMs: number): void {
     const { marks } = this.#ledger;
@@ -72,7 +74,7 @@ export class RegionState {
     return this.#system.clock.wallMs() + leadMs;
   }
 
-  /** How far link time is ahead of ring time, including any step that has just occurred. */
+  /** Link time minus ring time. Reading it first checks for a backward step, and adds that to the lead. */
   get leadMs(): number {
     const stepMs = this.#steps?.takeStepMs() ?? 0;
     if (stepMs > 0) this.#raiseLead(this.#ledger.leadMs + stepMs);
@@ -115,7 +117,7 @@ export class RegionState {
     return this.#others.length > 0 || !this.isFilled;
   }
 
-  /** The link time from which every member is assumed to know of another region, if there is one. */
+  /** The link time by which all members should know that the ring is linked. Undefined if it is not. */
   get linkedSinceMs(): number | undefined {
     const [, second] = currentRegions(this.table);
     return second && second.admittedAtMs + tableSpreadMs;
@@ -145,7 +147,10 @@ export class RegionState {
     return completeUpToMs >= this.#changedAtMs + tableSpreadMs ? completeUpToMs : 0;
   }
 
-  /** Converts a mark. One that is older than the lead comes out too early, which is safe. */
+  /**
+   * Converts link time to ring time. If the lead has grown since `linkMs` was recorded, the result is too
+   * early, which only understates replication progress.
+   */
   toRingTime(linkMs: number): number {
     return Math.max(0, linkMs - this.leadMs);
   }

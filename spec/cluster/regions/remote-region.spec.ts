@@ -9,6 +9,7 @@ describe('a gap in the stream to a region', () => {
     ['after the last progress report', 10],
     ['in the millisecond of the last progress report', 0],
     ['after a small correction of the clock', -50],
+    ['after the clock has stepped back', -5000],
   ] as const) {
     it(`requires a repair if it occurs ${when}`, () => {
       const time = new VirtualTime(1);

@@ -188,7 +188,8 @@ export class ElementTracker {
     if (row === undefined || storedCollectionKind(row) === elementKinds.stream) return false;
     // Expired keys are left to the reaper, which removes their elements and then purges them.
     if (readRecordStatus(row).state === 'expired') return false;
-    // A newer row may await its commit, so no collection may be created and cached from this one.
+    // Do not populate the cache from `row`: it is the last committed version, and a newer one may be
+    // in flight.
     const collection = this.collections.peek(meta);
     if (collection === undefined)
       return isPackedRow(row) || this.#options.mayHoldElements(meta) ? undefined : true;
