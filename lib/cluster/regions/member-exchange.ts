@@ -61,14 +61,14 @@ export class MemberExchange {
     const { remotes, ring, savePeriodMs, state, transport } = this.#deps;
     state.startClock(savePeriodMs);
     this.#startedAtMs = state.nowMs();
-    // These were set before ring time was initialized, from a local clock that may be far ahead.
+    // Reset the gap timestamps. They came from the system clock, which may be far ahead of ring time.
     for (const remote of remotes()) remote.gapAtMs = this.#startedAtMs;
     transport.handle(peerKinds.regionStatus, ({ from, body }) => {
       this.#receive(ring.numberOf(from) ?? -1, body);
       return encodeMemberStatus(this.#status());
     });
     await this.exchangeWithAll();
-    // The exchange may have raised the lead, and with it link time.
+    // Read the clock again: it jumps forward if a member has reported a larger link time offset.
     this.#startedAtMs = state.nowMs();
     this.#worker.runEvery(periodMs);
   }

@@ -242,7 +242,7 @@ export class RegionLinks {
   #heartbeatFor(to: number): Heartbeat {
     const { local, state, system } = this.#deps;
     const { contactAtMs, deliveredUpToMs: markMs } = state.marksOf(to);
-    // The timestamp may come from a member whose clock is ahead, so allow for that difference.
+    // Another member may have recorded this progress, so subtract the maximum clock skew in the ring.
     const deliveredUpToMs = Math.max(0, markMs - local.clockSpreadMs());
     const [{ leadMs }, nowMs] = [state, system.clock.wallMs()];
     return {

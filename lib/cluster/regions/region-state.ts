@@ -74,7 +74,7 @@ export class RegionState {
     return this.#system.clock.wallMs() + leadMs;
   }
 
-  /** Link time minus ring time. Reading it first checks for a backward step, and adds that to the lead. */
+  /** The offset of link time from ring time. It grows by the size of each backward step of ring time. */
   get leadMs(): number {
     const stepMs = this.#steps?.takeStepMs() ?? 0;
     if (stepMs > 0) this.#raiseLead(this.#ledger.leadMs + stepMs);
@@ -117,7 +117,7 @@ export class RegionState {
     return this.#others.length > 0 || !this.isFilled;
   }
 
-  /** The link time by which all members should know that the ring is linked. Undefined if it is not. */
+  /** The link time by which all members should know of a second region, or undefined if none exists. */
   get linkedSinceMs(): number | undefined {
     const [, second] = currentRegions(this.table);
     return second && second.admittedAtMs + tableSpreadMs;

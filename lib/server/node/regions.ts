@@ -213,7 +213,7 @@ export class Regions implements RegionDeps {
     const endMs =
       timeoutMs === 0 ? Number.POSITIVE_INFINITY : system.clock.monotonicMs() + timeoutMs;
     for (;;) {
-      // A larger lead moves link time forward, so stale progress could pass the target. Set a new one.
+      // Reset the target if link time has jumped forward, or earlier progress could satisfy the wait.
       if (state.leadMs !== since.leadMs) since = { leadMs: state.leadMs, atMs: state.nowMs() };
       const aheadMs = this.#links.remotes.map((one) => one.clockOffsetMs + one.roundTripMs);
       const targetMs = since.atMs + Math.max(0, ...aheadMs) + waitPollMs;
