@@ -12,20 +12,23 @@ export interface CpuSample {
   readonly cpuMs: number;
 }
 
-const windowMs = 10_000;
-/** A node is busy if its main thread has used this much CPU time within the window. */
-const busyCpuMs = 1000;
+/** A load of up to this share of a core is light. An idle member uses up to 4% on a slow machine. */
+const lightShare = 0.08;
+/** A node is busy once its main thread has used this much more CPU time than a light load would. */
+const busyExcessMs = 1500;
+/** Bounds how long a node counts as busy after its load has ended: six to twelve seconds. */
+const maxExcessMs = 2000;
 
 export class CompilerPacing {
-  /** The samples within the window, preceded by the last one before it. */
-  readonly #samples: CpuSample[] = [];
+  #previous: CpuSample | undefined;
+  #excessMs = 0;
 
   /** Records a sample, and returns whether the node is busy enough for TurboFan. */
   isBusy(sample: CpuSample): boolean {
-    const samples = this.#samples;
-    samples.push(sample);
-    while ((samples[1]?.atMs ?? sample.atMs) <= sample.atMs - windowMs) samples.shift();
-    const [oldest = sample] = samples;
-    return sample.cpuMs - oldest.cpuMs >= busyCpuMs;
+    const { atMs, cpuMs } = this.#previous ?? sample;
+    this.#previous = sample;
+    const addedMs = sample.cpuMs - cpuMs - lightShare * (sample.atMs - atMs);
+    this.#excessMs = Math.min(Math.max(this.#excessMs + addedMs, 0), maxExcessMs);
+    return this.#excessMs >= busyExcessMs;
   }
 }
