@@ -117,6 +117,8 @@ class CombinationRun {
   async play(): Promise<void> {
     const random = this.#random;
     await this.#ring.bootstrap();
+    // A restarted node stores its first collections as rows, and then converts them.
+    if (random.chance(0.3)) await this.#restart('stop', this.#ring.present);
     // The short runs of a ring would otherwise spend most of their time without chunks.
     await this.#write(6);
     for (const key of [...this.#model.keys()].filter(() => random.chance(0.8))) {

@@ -42,8 +42,6 @@ describe('a single node with a flipped bit in the key of a row', () => {
       await client.sadd('draft', names(size));
       await client.rename('draft', `set-in-${form}`);
     }
-    const isInlined = (): boolean => ring().node(0).log.includes('stored inline');
-    await until('small collections are inline', async () => isInlined());
     await moveToTables(ring(), 0);
   });
 

@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { fromMapKey, mapKey } from '../../../lib/base/bytes.ts';
+import { StoreError } from '../../../lib/base/errors.ts';
 import { elementKey, elementRange } from '../../../lib/storage/engine/element-keys.ts';
 import { InlineEngine } from '../../../lib/storage/engine/inline/inline-engine.ts';
 import { inlineKey } from '../../../lib/storage/engine/inline/inline-row.ts';
@@ -40,6 +41,13 @@ class Harness {
     );
     await this.time.run(this.engine.open());
     return this;
+  }
+
+  /** Opens a store that an earlier process has created, so that its collections need a conversion. */
+  async openExisting(): Promise<this> {
+    await this.open();
+    await this.time.run(this.engine.close());
+    return this.open();
   }
 
   write(changes: readonly RowChange[]): Promise<void> {
@@ -99,7 +107,7 @@ function rowsOf(model: ReadonlyMap<string, string>, { from, to, keysOnly }: KeyR
 }
 
 async function withSmallHash(seed = 1): Promise<Harness> {
-  const harness = await new Harness(seed).open();
+  const harness = await new Harness(seed).openExisting();
   await harness.write([put(metaOf(0)), ...range(3).map((field) => put(fieldOf(0, field)))]);
   await harness.convertAll();
   return harness;
@@ -107,8 +115,9 @@ async function withSmallHash(seed = 1): Promise<Harness> {
 
 describe('InlineEngine', () => {
   it('behaves like a sorted map through spills, conversions and crashes', async () => {
-    for (let seed = 1; seed <= 40; seed += 1) {
-      const harness = await new Harness(seed).open();
+    for (let seed = 1; seed <= 50; seed += 1) {
+      const harness = new Harness(seed);
+      await (seed <= 40 ? harness.openExisting() : harness.open());
       const random = new SeededRandom(seed);
       const anyKey = (): Buffer => {
         const n = random.below(6);
@@ -261,11 +270,36 @@ describe('InlineEngine', () => {
   });
 
   it('converts a collection whose metadata record alone fills a step', async () => {
-    const harness = await new Harness().open();
+    const harness = await new Harness().openExisting();
     await harness.write([put(metaOf(0), 'x'.repeat(100)), put(fieldOf(0, 1)), put(fieldOf(0, 2))]);
     const step = (): Promise<boolean> => harness.time.run(harness.engine.convertRows());
     expect([await step(), await step()]).to.deep.equal([true, false]);
     expect(harness.storedRecords).to.equal(2);
+  });
+
+  it('stores the first collection of a new store inline, and never converts it', async () => {
+    const harness = await new Harness().open();
+    await harness.write([put(metaOf(1))]);
+    await harness.write([put(metaOf(0)), ...range(3).map((field) => put(fieldOf(0, field)))]);
+    expect(harness.storedRecords).to.equal(3);
+    harness.disk.crash('power');
+    await harness.open();
+    expect(await harness.get(fieldOf(0, 2))).to.equal('value');
+    expect(await harness.time.run(harness.engine.convertRows())).to.equal(false);
+  });
+
+  it("finds a new store's inline elements after its first batch of elements has failed", async () => {
+    const harness = await new Harness().open();
+    const { disk } = harness;
+    const batch = disk.batch.bind(disk);
+    disk.batch = () => Promise.reject(new StoreError('full'));
+    const write = () => harness.write([put(metaOf(0)), put(fieldOf(0, 1)), put(fieldOf(0, 2))]);
+    expect(await captureErrorCode(write)).to.equal('full');
+    disk.batch = batch;
+    await write();
+    disk.crash('power');
+    await harness.open();
+    expect(await harness.get(fieldOf(0, 2))).to.equal('value');
   });
 
   it('writes nothing that earlier releases cannot read while there are only strings', async () => {

@@ -2,8 +2,9 @@
  * Stores the elements of a small collection in one row of the engine (inline-row.ts), so that
  * loading it takes a point read instead of an iterator. The layers above still see a row per element.
  *
- * Nothing is stored inline until `convertRows` is called while there are collections. It converts
- * the existing ones in key order, and records its position in the same batch:
+ * A newly created store has nothing to convert, so its first collection is already inline. In any other
+ * store, nothing is inline until `convertRows` is called while there are collections. It converts
+ * them in key order, and records its position in the same batch:
  *
  *   m inline-rows   u8 version (1) | the first key that has not been converted
  *
@@ -68,6 +69,8 @@ export class InlineEngine implements StorageEngine {
   /** Counts restarts of the conversion, so that a step in flight does not undo one. */
   #restarts = 0;
   #hasElements = false;
+  /** True from the creation of the store until its first elements and the position are stored. */
+  #isNew = false;
   #isConversionStuck = false;
   #lastWrite: Promise<unknown> = Promise.resolve();
 
@@ -109,6 +112,7 @@ export class InlineEngine implements StorageEngine {
       // A restart may not have been stored yet when the engine is reopened.
       const restarts = result.dropped.length > 0 || this.#position?.equals(records.from) === true;
       this.#position = stored && restarts ? records.from : stored;
+      this.#isNew = result.created && !restarts;
       return result;
     } catch (error) {
       await this.#engine.close();
@@ -212,15 +216,23 @@ export class InlineEngine implements StorageEngine {
     return this.#exclusively(async () => {
       if (this.#position === undefined) {
         this.#hasElements ||= changes.some(({ key }) => parentKeyOf(key) !== undefined);
-        return this.#engine.batch(changes, sync);
+        if (!this.#hasElements || !this.#isNew) return this.#engine.batch(changes, sync);
+        this.#position = records.to;
       }
-      return writeTranslated(this.#writeDeps, changes, (stored) => {
+      await writeTranslated(this.#writeDeps, changes, (stored) => {
         const frameRow = changes.at(-1);
         const guard = frameRow?.key.equals(flushedFrameKey) ? this.#guarded(frameRow.row) : [];
-        const restart = this.#position?.equals(records.from) ? [this.#stateRow(records.from)] : [];
-        return this.#engine.batch([...stored, ...guard, ...restart], sync);
+        return this.#engine.batch([...stored, ...guard, ...this.#unstoredState()], sync);
       });
+      this.#isNew = false;
     });
+  }
+
+  /** Returns the position's row if something other than a conversion step may have moved it. */
+  #unstoredState(): readonly RowChange[] {
+    const position = this.#position;
+    if (position === undefined) return [];
+    return this.#isNew || position.equals(records.from) ? [this.#stateRow(position)] : [];
   }
 
   convertRows(): Promise<boolean> {
