@@ -1,7 +1,7 @@
 /** Copies the records of consecutive slots from a ring's snapshot into the replica of a scratch node. */
 
 import { RedisError } from '../../base/errors.ts';
-import { awaitAll } from '../../base/maybe-promise.ts';
+import { awaitAll, noop } from '../../base/maybe-promise.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import type { RingSnapshot } from '../../replication/snapshots/ring-snapshot.ts';
 import { parseDataKey, parseKeyLocation } from '../../storage/engine/keys.ts';
@@ -37,6 +37,8 @@ export async function copyPart(
   { replica, locator }: EmptyReplica,
   { isStopping, partBytes, requireSpace }: PartLimits,
 ): Promise<number> {
+  // An index is built much faster from all of a collection's rows than while they arrive.
+  replica.elements.onLarge = noop;
   for (const [db, timestamp] of snapshot.flushed.toArray().entries())
     if (timestamp > 0) await replica.raiseFlush(db, timestamp);
   let [slot, bytes, checkedBytes] = [fromSlot, 0, 0];

@@ -3,6 +3,7 @@
 import { expect } from 'chai';
 import { noop } from '../../../lib/base/maybe-promise.ts';
 import { plainSibling, siblingKind } from '../../../lib/model/causal/record.ts';
+import { Page } from '../../../lib/model/collections/pages/page.ts';
 import { elementKinds } from '../../../lib/storage/engine/element-keys.ts';
 import { encodeCollectionMeta } from '../../../lib/storage/records/base-snapshots.ts';
 import { elementRecordKey, type RecordKey } from '../../../lib/storage/records/record-key.ts';
@@ -36,11 +37,11 @@ describe('collection memory budget', () => {
     await harness.end();
   });
 
-  /** Stores fields of 1 KB as if a coordinator had sent them. */
-  async function replicate(meta: RecordKey, length: number): Promise<void> {
+  /** Stores fields as if a coordinator had sent them. */
+  async function replicate(meta: RecordKey, length: number, valueBytes = 1024): Promise<void> {
     const fields = Array.from({ length }, (_, n) => {
       const dot = { actor: 1, timestamp: n + 1 };
-      const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.alloc(1024))] };
+      const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.alloc(valueBytes))] };
       return { recordKey: elementRecordKey(meta, 'hash', Buffer.from(`${n}`)), record };
     });
     await harness.run(harness.replica.staging.merge(fields, noop, 'peer'));
@@ -73,6 +74,26 @@ describe('collection memory budget', () => {
       rowsRead = 0;
       await harness.crash();
     }
+  });
+
+  it('writes each page only a few times when it indexes rows that exceed the budget', async () => {
+    const meta = recordKeyOf('large');
+    harness.replica.elements.onLarge = noop;
+    await replicate(meta, 30_000, 20);
+    const { encode } = Page.prototype;
+    let pagesWritten = 0;
+    Page.prototype.encode = function (...args) {
+      pagesWritten += 1;
+      return encode.apply(this, args);
+    };
+    try {
+      await harness.run(cache().load(meta, undefined));
+    } finally {
+      Page.prototype.encode = encode;
+    }
+    expect(cache().countOf(meta)).to.equal(30_000);
+    // The index has about 300 pages.
+    expect(pagesWritten).to.be.within(100, 1500);
   });
 
   it('limits the rows held by concurrent loads', async () => {

@@ -34,6 +34,7 @@ describe('CollectionLoader', () => {
       }
     };
     const deps = {
+      maxBytes: 1024 * 1024,
       runInSlices,
       onLargeLoad: noop,
       onCorruption: noop,

@@ -20,6 +20,8 @@ import { largeCollectionSize } from './collection-discovery.ts';
 import { recoverIndex } from './index-recovery.ts';
 
 export interface CollectionLoaderDeps {
+  /** The budget that small collections and pages share. A load may buffer as many bytes of elements. */
+  readonly maxBytes: number;
   /** Runs all steps, yielding to the event loop between time slices. */
   runInSlices(steps: Iterable<void>): Promise<void>;
   yieldToOthers(): PromiseLike<void>;
@@ -204,13 +206,16 @@ export class CollectionLoader {
     for (const snapshot of collection.snapshots) {
       await this.#readRows(chunkRange(storageKey, snapshot), chunksPerPage, async (rows) => {
         await runInSlices(loadChunks(collection, snapshot, rows));
-        if (collection.bufferedChunks?.isFull === true) await this.#flushChunks();
+        if (collection.buffered?.isFull === true) await this.#flushBuffered();
       });
     }
-    if (collection.bufferedChunks !== undefined) await this.#flushChunks();
-    if (collection.snapshots.length === 0) collection.unpack();
+    if (collection.buffered !== undefined) await this.#flushBuffered();
+    if (collection.snapshots.length === 0) {
+      collection.unpack();
+      collection.bufferRows(this.#deps.maxBytes);
+    }
     let count = 0;
-    const loadRows = (rows: readonly StorageEntry[]): void => {
+    const loadRows = (rows: readonly StorageEntry[]): MaybePromise<void> => {
       const wasLarge = count >= largeCollectionSize;
       count += rows.length;
       if (count >= largeCollectionSize && !wasLarge) onLargeLoad(this.done);
@@ -219,11 +224,13 @@ export class CollectionLoader {
           this.#pendingDeletes.size > 0 && this.#pendingDeletes.has(hashableKey(key));
         if (!isBeingDeleted) collection.loadRow(key, storageKey.length, value);
       }
+      return collection.buffered?.isFull === true ? this.#flushBuffered() : undefined;
     };
     const all = elementRange(storageKey);
     const isChunk = ({ key }: StorageEntry): boolean => isChunkKey(key, storageKey.length);
     if (await this.#readRows(all, pageRows, loadRows, isChunk))
       await this.#readRows({ ...all, from: chunkRange(storageKey).to }, pageRows, loadRows);
+    if (collection.hasBufferedRows) await this.#flushBuffered();
     if (collection.snapshots.length > 0) collection.unpack();
     await runInSlices(collection.finishLoad());
     // The row may have removed or changed an element of a snapshot or pack, which must not return.
@@ -231,9 +238,10 @@ export class CollectionLoader {
       for (const key of this.#corruptKeys) collection.discardElement(key, storageKey.length);
   }
 
-  /** Inserts the buffered elements of chunks, and pauses whenever pages must be written. */
-  async #flushChunks(): Promise<void> {
-    const steps = this.#collection.bufferedChunks?.flush();
+  /** Inserts the buffered elements, and pauses whenever pages must be written. */
+  async #flushBuffered(): Promise<void> {
+    this.#attachPages();
+    const steps = this.#collection.buffered?.flush();
     let isDone = false;
     let pause: PromiseLike<void> | undefined;
     const untilPause = function* (this: CollectionLoader): Generator<void> {

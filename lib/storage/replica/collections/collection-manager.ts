@@ -29,8 +29,6 @@ import { LoadRateLimiter } from './load-rate-limiter.ts';
 
 export interface CollectionManagerOptions extends CollectionLoaderDeps {
   readonly system: System;
-  /** The budget that small collections and pages share. */
-  readonly maxBytes: number;
   readonly indexLimits?: IndexLimits | undefined;
   flushed(): FlushTimestamps;
   /** Returns the uncommitted element rows of a collection. */

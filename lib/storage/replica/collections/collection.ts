@@ -43,6 +43,7 @@ import { readRecord, recordStart, versionVectorIn } from '../../records/stored-r
 import type { IndexState } from '../indexes/index-rows.ts';
 import type { IndexOwner } from '../indexes/open-index.ts';
 import { layoutOf } from './element-layouts.ts';
+import { RowBuffer } from './row-buffer.ts';
 import { BaseSnapshotLoader, mergeElements } from './snapshot-loader.ts';
 import { noWatermark, type PurgeWatermark } from './watermark.ts';
 
@@ -109,6 +110,8 @@ export class Collection implements IndexOwner {
   #snapshots: VersionVector;
   /** Holds the elements of the base snapshots while the collection is loading. */
   #snapshotLoader: BaseSnapshotLoader | undefined;
+  /** Holds the elements of rows while a collection without snapshots is loading. */
+  #rowBuffer: RowBuffer | undefined;
   /** The packed elements whose rows were loaded before `unpack`, by kind and name. */
   #loadedPacked: Set<string> | undefined;
 
@@ -281,9 +284,18 @@ export class Collection implements IndexOwner {
     for (const { bytes } of siblings) yield* this.#snapshotLoader.loadChunk(snapshot, bytes);
   }
 
-  /** The elements that `loadChunk` has buffered. */
-  get bufferedChunks(): Pick<BaseSnapshotLoader, 'flush' | 'isFull'> | undefined {
-    return this.#snapshotLoader;
+  /** Lets `loadRow` buffer about `maxBytes` of elements. The collection must have no snapshots. */
+  bufferRows(maxBytes: number): void {
+    this.#rowBuffer = new RowBuffer(Math.min(maxBytes, this.#limits.maxBulkBytes));
+  }
+
+  /** The elements that `loadChunk` or `loadRow` has buffered. Flush them before `finishLoad`. */
+  get buffered(): Pick<RowBuffer, 'flush' | 'isFull'> | undefined {
+    return this.#snapshotLoader ?? this.#rowBuffer;
+  }
+
+  get hasBufferedRows(): boolean {
+    return (this.#rowBuffer?.bytes ?? 0) > 0;
   }
 
   /** Populates an empty collection with the elements of a base snapshot. */
@@ -301,7 +313,11 @@ export class Collection implements IndexOwner {
     const kind = storageKey[metaKeyBytes] as number;
     if (this.#snapshots.length === 0) {
       const value = this.#valueOf(kind, name, row);
-      if (value !== undefined || this.packs.length > 0) this.#setValue(kind, name, value);
+      const buffer = this.#rowBuffer;
+      if (value === undefined && this.packs.length === 0) return;
+      if (buffer === undefined) this.#setValue(kind, name, value);
+      else if (value === undefined) buffer.remove(this.of(kind), name);
+      else buffer.add(this.of(kind), name, value);
       return;
     }
     if (packedRecord(this.packs, kind, name) !== emptyRecord) {
@@ -423,6 +439,7 @@ export class Collection implements IndexOwner {
    * Completes the load, yielding periodically. The collection must not change between steps.
    */
   *finishLoad(): Generator<void> {
+    this.#rowBuffer = undefined;
     for (const { kind, elements } of this.#snapshotLoader?.snapshots ?? []) {
       const earlier = this.#find(kind);
       if (earlier === undefined) this.#kinds = { kind, elements, next: this.#kinds };

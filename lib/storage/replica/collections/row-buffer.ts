@@ -1,0 +1,61 @@
+/**
+ * Collects the elements that a load reads from rows. Rows are sorted by name, but most indexes are not, so
+ * inserting them one by one would read and write a page for each once the index outgrows the cache.
+ */
+
+import { BulkInsert } from '../../../model/collections/bulk-insert.ts';
+import type { Elements } from '../../../model/collections/elements.ts';
+
+/** The approximate memory of a deferred removal, besides its name. */
+const removalBytes = 100;
+
+/** Each name may be added or removed only once, as it has only one row. */
+export class RowBuffer {
+  readonly #maxBytes: number;
+  readonly #inserts = new Map<Elements, BulkInsert>();
+  #removals: (readonly [from: Elements, name: string])[] = [];
+  #removalBytes = 0;
+
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes;
+  }
+
+  /** Zero if all changes have been applied. */
+  get bytes(): number {
+    let bytes = this.#removalBytes;
+    for (const insert of this.#inserts.values()) bytes += insert.bytes;
+    return bytes;
+  }
+
+  get isFull(): boolean {
+    return this.bytes > this.#maxBytes;
+  }
+
+  add(into: Elements, name: string, value: string): void {
+    this.#inserts.getOrInsertComputed(into, createInsert).add(name, value);
+  }
+
+  /** Removes an element that existed before the first row. A bulk insert may have moved it into its buffer. */
+  remove(from: Elements, name: string): void {
+    const isBuffering = (this.#inserts.get(from)?.bytes ?? 0) > 0;
+    if (isBuffering) {
+      this.#removals.push([from, name]);
+      this.#removalBytes += removalBytes + name.length;
+    } else from.remove(name);
+  }
+
+  /** Applies the buffered changes, yielding periodically. */
+  *flush(): Generator<void> {
+    for (const insert of this.#inserts.values()) yield* insert.flush();
+    for (const [from, name] of this.#removals) {
+      from.remove(name);
+      yield;
+    }
+    this.#removals = [];
+    this.#removalBytes = 0;
+  }
+}
+
+function createInsert(into: Elements): BulkInsert {
+  return new BulkInsert(into);
+}
