@@ -20,6 +20,7 @@ const areas = ['base', 'redis', 'model', 'storage', 'cluster', 'replication', 'c
 const allowedPackages: readonly (readonly [place: string, names: readonly string[]])[] = [
   ['redis/lua/compiler/compile.ts', ['node:vm']],
   ['commands/string/value-conditions.ts', ['@node-rs/xxhash', 'node:module']],
+  ['storage/engine/level/crc32c.ts', ['@node-rs/crc32', 'node:module']],
   ['base/hashable.ts', ['node:crypto']],
   ['redis/lua/sha1.ts', ['node:crypto']],
   ['base/runtime/system.ts', ['node:crypto', 'node:perf_hooks', 'node:timers', 'node:zlib']],

@@ -4,7 +4,7 @@
  * Source: LevelDB's util/coding.h and util/crc32c.h.
  */
 import { varintBytes, writeVarint } from '../../../base/bytes.ts';
-import { computeCrc32c } from '../../../base/crc32.ts';
+import { crc32cOf } from './crc32c.ts';
 
 /**
  * Thrown when a file is too corrupt for LevelDB to open safely. The message becomes part of the
@@ -75,7 +75,7 @@ const maskDelta = 0xa282ead8;
 
 /** The checksum of bytes[start .. end) as LevelDB stores it. */
 export function maskedChecksum(bytes: Buffer, start: number, end: number): number {
-  const crc = computeCrc32c(bytes, start, end, 0);
+  const crc = crc32cOf(bytes, start, end);
   return (((crc >>> 15) | (crc << 17)) + maskDelta) >>> 0;
 }
 
