@@ -130,15 +130,17 @@ export class Replica {
     });
     const { collections } = this.elements;
     this.rows.onElementCommitted = (element) => collections.elementCommitted(element);
-    this.preloader = new CollectionPreloader(this.rows, collections);
+    this.preloader = new CollectionPreloader(this.rows, collections, system.timers);
     options.discovery.onLarge = (meta) => this.preloader.request(meta);
-    // These are called in the middle of a write, whose rows a load would miss.
-    const preloadSoon = (meta: RecordKey): void => {
+    this.elements.onLarge = (meta) => {
+      const copy = copyRecordKey(meta);
+      this.preloader.requestAfterArrival(copy, () => this.elements.arrivalsOf(copy));
+    };
+    // This is called in the middle of a write, whose rows a load would miss.
+    collections.indexes.onLongJournal = (meta) => {
       const copy = copyRecordKey(meta);
       system.timers.soon(() => this.preloader.request(copy));
     };
-    this.elements.onLarge = preloadSoon;
-    collections.indexes.onLongJournal = preloadSoon;
     options.discovery.onChunk = (meta) => this.elements.markStagedChunks(meta);
     options.discovery.onLeftover = (meta) => this.elements.markCleared(meta);
     const { actors, pruneCandidates } = this;
@@ -173,6 +175,7 @@ export class Replica {
 
   /** Call after the last write, before storage is closed. */
   async stop(): Promise<void> {
+    this.preloader.stop();
     await Promise.all([this.elements.collections.indexes.stop(), this.keyLists.stop()]);
   }
 

@@ -37,9 +37,26 @@ describe('collection memory budget', () => {
     await harness.end();
   });
 
+  /** Stores the metadata of a hash without any fields. */
+  async function createHash(): Promise<RecordKey> {
+    const meta = recordKeyOf('large');
+    const dot = { actor: 2, timestamp: 1 };
+    const sibling = {
+      ...plainSibling(dot, encodeCollectionMeta(elementKinds.hash, [])),
+      kind: siblingKind.collection,
+    };
+    await harness.run(harness.replica.merge(meta, { vv: [dot], siblings: [sibling] }));
+    return meta;
+  }
+
   /** Stores fields as if a coordinator had sent them. */
-  async function replicate(meta: RecordKey, length: number, valueBytes = 1024): Promise<void> {
-    const fields = Array.from({ length }, (_, n) => {
+  async function replicate(
+    meta: RecordKey,
+    length: number,
+    { valueBytes = 1024, first = 0 } = {},
+  ): Promise<void> {
+    const fields = Array.from({ length }, (_, at) => {
+      const n = first + at;
       const dot = { actor: 1, timestamp: n + 1 };
       const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.alloc(valueBytes))] };
       return { recordKey: elementRecordKey(meta, 'hash', Buffer.from(`${n}`)), record };
@@ -58,13 +75,7 @@ describe('collection memory budget', () => {
   });
 
   it('indexes a collection that exceeds the budget, and reopens it without reading its rows', async () => {
-    const meta = recordKeyOf('large');
-    const dot = { actor: 2, timestamp: 1 };
-    const sibling = {
-      ...plainSibling(dot, encodeCollectionMeta(elementKinds.hash, [])),
-      kind: siblingKind.collection,
-    };
-    await harness.run(harness.replica.merge(meta, { vv: [dot], siblings: [sibling] }));
+    const meta = await createHash();
     await replicate(meta, largeCollectionSize);
     for (const isRestarted of [false, true]) {
       await harness.time.advance(15_000);
@@ -76,10 +87,22 @@ describe('collection memory budget', () => {
     }
   });
 
+  it('indexes a collection that arrives in bulk only once it has stopped growing quickly', async () => {
+    const meta = await createHash();
+    for (let part = 0; part < 6; part += 1) {
+      const first = part * largeCollectionSize;
+      await replicate(meta, largeCollectionSize, { valueBytes: 1, first });
+      await harness.time.advance(500);
+    }
+    expect(rowsRead).to.equal(0);
+    await harness.time.advance(15_000);
+    expect(cache().countOf(meta)).to.equal(6 * largeCollectionSize);
+  });
+
   it('writes each page only a few times when it indexes rows that exceed the budget', async () => {
     const meta = recordKeyOf('large');
     harness.replica.elements.onLarge = noop;
-    await replicate(meta, 30_000, 20);
+    await replicate(meta, 30_000, { valueBytes: 20 });
     const { encode } = Page.prototype;
     let pagesWritten = 0;
     Page.prototype.encode = function (...args) {

@@ -3,6 +3,7 @@
  * have none, as after an upgrade or a transfer, and otherwise shortens its journal.
  */
 import { type MaybePromise, noop } from '../../../base/maybe-promise.ts';
+import type { System, Timer } from '../../../base/runtime/interfaces.ts';
 import { copyRecordKey, type RecordKey } from '../../records/record-key.ts';
 import { nonEmpty, type RowStore } from '../rows/row-store.ts';
 import { largeCollectionSize } from './collection-discovery.ts';
@@ -10,6 +11,8 @@ import type { CollectionManager } from './collection-manager.ts';
 
 /** Maximum number of keys queued for preloading. Further keys are loaded on demand. */
 const maxWaiting = 100;
+/** A collection is still arriving if it has grown by `largeCollectionSize` elements in this time. */
+const arrivalCheckMs = 1000;
 
 export class CollectionPreloader {
   /** Called after each collection is preloaded. The next load waits for the result. */
@@ -18,9 +21,12 @@ export class CollectionPreloader {
   readonly #collections: CollectionManager;
   /** Queued keys, by ID. */
   readonly #waiting = new Map<string, RecordKey>();
+  readonly #timers: System['timers'];
+  readonly #arrivalChecks = new Set<Timer>();
   #isLoading = false;
 
-  constructor(rows: RowStore, collections: CollectionManager) {
+  constructor(rows: RowStore, collections: CollectionManager, timers: System['timers']) {
+    this.#timers = timers;
     this.#rows = rows;
     this.#collections = collections;
   }
@@ -35,6 +41,25 @@ export class CollectionPreloader {
     if (this.#collections.countOf(meta) > 0) return;
     this.#waiting.set(meta.id, copyRecordKey(meta));
     if (!this.#isLoading) this.#readAll().then(noop, noop);
+  }
+
+  /**
+   * Like `request`, but waits while the collection arrives in bulk, because an index is built much faster
+   * from stored rows than element by element. `countArrivals` returns how many have arrived so far.
+   */
+  requestAfterArrival(meta: RecordKey, countArrivals: () => number): void {
+    const before = countArrivals();
+    const timer = this.#timers.after(arrivalCheckMs, () => {
+      this.#arrivalChecks.delete(timer);
+      if (countArrivals() - before < largeCollectionSize) this.request(meta);
+      else this.requestAfterArrival(meta, countArrivals);
+    });
+    this.#arrivalChecks.add(timer);
+  }
+
+  stop(): void {
+    for (const timer of this.#arrivalChecks) timer.cancel();
+    this.#arrivalChecks.clear();
   }
 
   async #readAll(): Promise<void> {

@@ -261,11 +261,18 @@ export class ElementTracker {
     if (metaRow?.length && supersedesElement(metaRow, row)) enqueue(this.#trimmed, meta);
   }
 
+  /** Returns how many elements peers have added to the key. The count may restart at any time. */
+  arrivalsOf({ hash32, slot }: RecordKey): number {
+    const { counts, hashes } = this.#arrivals;
+    const at = slot % counts.length;
+    return hashes[at] === hash32 ? (counts[at] as number) : 0;
+  }
+
   /** Detects a collection that arrives in bulk, as in a partition transfer. */
   #countArrival(meta: RecordKey): void {
     const arrivals = this.#arrivals;
     const at = meta.slot % arrivals.counts.length;
-    const count = arrivals.hashes[at] === meta.hash32 ? (arrivals.counts[at] as number) + 1 : 1;
+    const count = this.arrivalsOf(meta) + 1;
     arrivals.hashes[at] = meta.hash32;
     arrivals.counts[at] = count;
     if (count === largeCollectionSize) this.onLarge(meta);
