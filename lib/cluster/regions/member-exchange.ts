@@ -68,7 +68,7 @@ export class MemberExchange {
       return encodeMemberStatus(this.#status());
     });
     await this.exchangeWithAll();
-    // Read the clock again: it jumps forward if a member has reported a larger link time offset.
+    // The exchange may have advanced link time, because this node adopts the largest offset of any member.
     this.#startedAtMs = state.nowMs();
     this.#worker.runEvery(periodMs);
   }

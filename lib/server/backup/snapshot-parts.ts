@@ -37,7 +37,7 @@ export async function copyPart(
   { replica, locator }: EmptyReplica,
   { isStopping, partBytes, requireSpace }: PartLimits,
 ): Promise<number> {
-  // An index is built much faster from all of a collection's rows than while they arrive.
+  // Disable preloading. A scratch node has no clients, and the dump loads each collection after the copy.
   replica.elements.onLarge = noop;
   for (const [db, timestamp] of snapshot.flushed.toArray().entries())
     if (timestamp > 0) await replica.raiseFlush(db, timestamp);

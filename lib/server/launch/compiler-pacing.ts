@@ -12,11 +12,11 @@ export interface CpuSample {
   readonly cpuMs: number;
 }
 
-/** A load of up to this share of a core is light. An idle member uses up to 4% on a slow machine. */
+/** CPU usage up to this fraction of a core is ignored. An idle node uses up to 4% on a slow machine. */
 const lightShare = 0.08;
-/** A node is busy once its main thread has used this much more CPU time than a light load would. */
+/** The node is busy once the main thread has accumulated this much CPU time above `lightShare`. */
 const busyExcessMs = 1500;
-/** Bounds how long a node counts as busy after its load has ended: six to twelve seconds. */
+/** Caps the accumulated time, so that TurboFan is disabled 6 to 12 seconds after the load ends. */
 const maxExcessMs = 2000;
 
 export class CompilerPacing {

@@ -136,7 +136,7 @@ export class Replica {
       const copy = copyRecordKey(meta);
       this.preloader.requestAfterArrival(copy, () => this.elements.arrivalsOf(copy));
     };
-    // This is called in the middle of a write, whose rows a load would miss.
+    // Defer the load: this callback runs during a write, and an immediate load would miss its rows.
     collections.indexes.onLongJournal = (meta) => {
       const copy = copyRecordKey(meta);
       system.timers.soon(() => this.preloader.request(copy));

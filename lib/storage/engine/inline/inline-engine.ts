@@ -69,7 +69,7 @@ export class InlineEngine implements StorageEngine {
   /** Counts restarts of the conversion, so that a step in flight does not undo one. */
   #restarts = 0;
   #hasElements = false;
-  /** True from the creation of the store until its first elements and the position are stored. */
+  /** True if this process created the store and has not yet written a collection element to it. */
   #isNew = false;
   #isConversionStuck = false;
   #lastWrite: Promise<unknown> = Promise.resolve();
@@ -228,7 +228,7 @@ export class InlineEngine implements StorageEngine {
     });
   }
 
-  /** Returns the position's row if something other than a conversion step may have moved it. */
+  /** Returns the state row to add to a batch if the store is new or the conversion has restarted. */
   #unstoredState(): readonly RowChange[] {
     const position = this.#position;
     if (position === undefined) return [];

@@ -20,7 +20,7 @@ import { largeCollectionSize } from './collection-discovery.ts';
 import { recoverIndex } from './index-recovery.ts';
 
 export interface CollectionLoaderDeps {
-  /** The budget that small collections and pages share. A load may buffer as many bytes of elements. */
+  /** The memory budget for cached collections and index pages. It also limits each load's sort buffer. */
   readonly maxBytes: number;
   /** Runs all steps, yielding to the event loop between time slices. */
   runInSlices(steps: Iterable<void>): Promise<void>;
@@ -238,7 +238,7 @@ export class CollectionLoader {
       for (const key of this.#corruptKeys) collection.discardElement(key, storageKey.length);
   }
 
-  /** Inserts the buffered elements, and pauses whenever pages must be written. */
+  /** Inserts the buffered elements into the index. Waits for a checkpoint if too many pages are dirty. */
   async #flushBuffered(): Promise<void> {
     this.#attachPages();
     const steps = this.#collection.buffered?.flush();

@@ -110,7 +110,7 @@ export class Collection implements IndexOwner {
   #snapshots: VersionVector;
   /** Holds the elements of the base snapshots while the collection is loading. */
   #snapshotLoader: BaseSnapshotLoader | undefined;
-  /** Holds the elements of rows while a collection without snapshots is loading. */
+  /** Buffers element rows for sorted insertion during a load. Unused if there are base snapshots. */
   #rowBuffer: RowBuffer | undefined;
   /** The packed elements whose rows were loaded before `unpack`, by kind and name. */
   #loadedPacked: Set<string> | undefined;

@@ -261,7 +261,10 @@ export class ElementTracker {
     if (metaRow?.length && supersedesElement(metaRow, row)) enqueue(this.#trimmed, meta);
   }
 
-  /** Returns how many elements peers have added to the key. The count may restart at any time. */
+  /**
+   * Returns the number of new elements received from peers for this key. Keys share a small table of
+   * counters, so a collision resets the count to zero.
+   */
   arrivalsOf({ hash32, slot }: RecordKey): number {
     const { counts, hashes } = this.#arrivals;
     const at = slot % counts.length;

@@ -6,10 +6,10 @@
 import { BulkInsert } from '../../../model/collections/bulk-insert.ts';
 import type { Elements } from '../../../model/collections/elements.ts';
 
-/** The approximate memory of a deferred removal, besides its name. */
+/** The estimated memory overhead of a deferred removal, excluding the element's name. */
 const removalBytes = 100;
 
-/** Each name may be added or removed only once, as it has only one row. */
+/** Callers must pass each element name at most once, to either `add` or `remove`. */
 export class RowBuffer {
   readonly #maxBytes: number;
   readonly #inserts = new Map<Elements, BulkInsert>();
@@ -35,7 +35,10 @@ export class RowBuffer {
     this.#inserts.getOrInsertComputed(into, createInsert).add(name, value);
   }
 
-  /** Removes an element that existed before the first row. A bulk insert may have moved it into its buffer. */
+  /**
+   * Applies a tombstone to an element from a pack. While inserts are buffered, the removal is deferred until
+   * `flush`, because the element may be in the buffer and would otherwise be inserted again.
+   */
   remove(from: Elements, name: string): void {
     const isBuffering = (this.#inserts.get(from)?.bytes ?? 0) > 0;
     if (isBuffering) {
