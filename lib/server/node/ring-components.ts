@@ -29,6 +29,7 @@ import type { MemberConnector } from '../../cluster/membership/member-connector.
 import { Membership } from '../../cluster/membership/membership.ts';
 import type { RingClock } from '../../cluster/membership/ring-clock.ts';
 import type { LayoutProgress, Topology } from '../../cluster/membership/topology.ts';
+import { estimateWorkMs } from '../../cluster/transport/busy-periods.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
 import type { MerkleTrees } from '../../replication/antientropy/merkle-trees.ts';
 import type { ReplicationComponents } from '../../replication/frontend/components.ts';
@@ -171,6 +172,7 @@ export async function createRingComponents(
   });
   late.leadership = leadership;
   deps.replica.rows.heartbeat = () => leadership.heartbeat();
+  store.onLargeRow((bytes) => deps.transport.announceBusy(estimateWorkMs(0, bytes)));
   const lastMessages = new FailedPeerDrain({
     ...{ system, transport: deps.transport },
     others: () => ring.others.filter((peer) => !ring.isDown(peer)).map((peer) => ring.idOf(peer)),

@@ -110,6 +110,8 @@ export interface Storage {
    * read that finds it fails with `io`, unless it scans a snapshot.
    */
   onDamage?(listener: (problem: string) => void): void;
+  /** Sets the listener that is called before a large row is read or written, which blocks the process. */
+  onLargeRow?(listener: (bytes: number) => void): void;
   /**
    * The size of the engine's logs and tables as a multiple of their minimum, which is the default. It
    * is known once storage has been opened.

@@ -160,6 +160,11 @@ export class Store {
     this.verified.listen(() => storage.onDamage?.((problem) => this.#onDamage(problem)), noop);
   }
 
+  /** See `Storage.onLargeRow`. */
+  onLargeRow(listener: (bytes: number) => void): void {
+    this.#storage.onLargeRow?.(listener);
+  }
+
   get state(): StoreState {
     if (this.#phase === 'fenced') return 'fenced';
     if (this.#check.running) return 'checking';

@@ -260,3 +260,27 @@ describe('a damaged LevelDB table', () => {
     expect(problems).to.have.length(1);
   });
 });
+
+describe('a large LevelDB row', () => {
+  for (const disk of ['fast', 'slow'] as const)
+    it(`is announced before it is written or read, unlike small ones, on a ${disk} disk`, async () => {
+      const database = new Database(disk);
+      const { storage } = database;
+      const row = Buffer.alloc(3e6, 'x');
+      const announced: number[] = [];
+      const takeMegabytes = (): number[] =>
+        announced.splice(0).map((bytes) => Math.round(bytes / 1e6));
+      await storage.open();
+      try {
+        storage.onLargeRow((bytes) => announced.push(bytes));
+        await database.addTable([...keys.map((at) => put(at, 'small')), { key: keyAt(150), row }]);
+        expect(takeMegabytes()).to.deep.equal([3]);
+        expect(`${await storage.get(keyAt(0))}`).to.equal(database.model.get(`${keyAt(0)}`));
+        expect(takeMegabytes()).to.deep.equal([]);
+        expect((await storage.get(keyAt(150)))?.equals(row)).to.equal(true);
+        expect(takeMegabytes()).to.deep.equal([3]);
+      } finally {
+        await storage.close();
+      }
+    });
+});

@@ -311,6 +311,10 @@ export class InlineEngine implements StorageEngine {
     this.#engine.onDamage?.(listener);
   }
 
+  onLargeRow(listener: (bytes: number) => void): void {
+    this.#engine.onLargeRow?.(listener);
+  }
+
   orphanedBytes(): Promise<number> {
     return this.#engine.orphanedBytes();
   }

@@ -13,7 +13,7 @@
 
 import { join } from 'node:path';
 import { ClassicLevel } from 'classic-level';
-import { emptyBytes } from '../../../base/bytes.ts';
+import { emptyBytes, maxBorrowedBytes } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
 import { type MaybePromise, noop } from '../../../base/maybe-promise.ts';
 import { type System, sleepFor } from '../../../base/runtime/interfaces.ts';
@@ -89,6 +89,7 @@ export class LevelStorage implements StorageEngine {
   readonly #tableFiles: RandomAccessFiles;
   readonly #guard: TableGuard;
   #open: OpenLevel | undefined;
+  #onLargeRow: (bytes: number) => void = noop;
   #checked = false;
   /** Descriptions of the corruption that required a salvage, to be reported by `open`. */
   readonly #damage: string[] = [];
@@ -187,6 +188,11 @@ export class LevelStorage implements StorageEngine {
     this.#guard.onDamage = listener;
   }
 
+  onLargeRow(listener: (bytes: number) => void): void {
+    this.#onLargeRow = listener;
+    this.#guard.onLargeBlock = listener;
+  }
+
   async batch(changes: readonly RowChange[], sync: boolean): Promise<void> {
     const pauseMs = this.#throttle.takeDelayMs();
     if (pauseMs > 0) await sleepFor(this.#system.timers, pauseMs);
@@ -196,6 +202,7 @@ export class LevelStorage implements StorageEngine {
       for (const { key, row } of changes) {
         if (batch.length > 0 && batch.length % changesPerSlice === 0)
           await yieldToEventLoop(this.#system.timers);
+        if (row !== undefined && row.length > maxBorrowedBytes) this.#onLargeRow(row.length);
         if (row === undefined) batch.del(key);
         else batch.put(key, toLevelValue(row));
         bytes += key.length + (row === undefined ? 0 : row.length);

@@ -8,9 +8,9 @@
  * After wider damage, a data block that LevelDB can still parse is reported once and then left to the
  * checks in `store.ts`. Any other block fails the reads that need it.
  */
-import { emptyBytes, sameBytes } from '../../../base/bytes.ts';
+import { emptyBytes, maxBorrowedBytes, sameBytes } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
-import { andThen, Deferred } from '../../../base/maybe-promise.ts';
+import { andThen, Deferred, noop } from '../../../base/maybe-promise.ts';
 import type { System } from '../../../base/runtime/interfaces.ts';
 import type { RandomAccessFiles } from './disk-files.ts';
 import { LevelCorruptionError } from './level-coding.ts';
@@ -62,6 +62,8 @@ class TableDeleted extends Error {}
 export class TableGuard {
   /** Called once for each damaged block that is left to LevelDB. Without it, no read fails for that. */
   onDamage: ((problem: string) => void) | undefined;
+  /** Called before a block with a large row is verified. */
+  onLargeBlock: (bytes: number) => void = noop;
   /** The number of bits corrected so far. */
   corrections = 0;
   readonly #files: RandomAccessFiles;
@@ -162,6 +164,7 @@ export class TableGuard {
     const file = this.#open(table, isUrgent, this.#scratch);
     let entries = 0;
     const start = Math.min(...blocks.map(({ offset }) => offset));
+    for (const { size } of blocks) if (size > maxBorrowedBytes) this.onLargeBlock(size);
     try {
       const bytes = yield file.read(start, Math.max(...blocks.map(endOf)) - start);
       for (const block of blocks) {

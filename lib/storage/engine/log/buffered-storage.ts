@@ -297,6 +297,10 @@ export class BufferedStorage implements Storage {
     this.#engine.onDamage?.(listener);
   }
 
+  onLargeRow(listener: (bytes: number) => void): void {
+    this.#engine.onLargeRow?.(listener);
+  }
+
   orphanedBytes(): Promise<number> {
     return this.#engine.orphanedBytes();
   }

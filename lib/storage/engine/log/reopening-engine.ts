@@ -130,6 +130,10 @@ export class ReopeningEngine implements Storage {
     this.#engine.onDamage?.(listener);
   }
 
+  onLargeRow(listener: (bytes: number) => void): void {
+    this.#engine.onLargeRow?.(listener);
+  }
+
   orphanedBytes(): Promise<number> {
     return this.#engine.orphanedBytes();
   }
