@@ -1,13 +1,13 @@
 /**
  * `npm run release-check [-- PREFIX ...]` runs the checks that are too long for CI, and writes
- * .release-check/report.md. It exits with status 1 unless every part has passed.
+ * spec/release/report.md. It exits with status 1 unless every part has passed.
  *
  *   PREFIX      run only the parts whose names start with this, such as faults or trials/bullmq
  *   --list      list the parts and their results
  *   --restart   discard the earlier results
  *
- * Parts that have passed are not repeated until the server changes. The checkout must have no
- * uncommitted changes, and the machine should be otherwise idle.
+ * Parts that have passed are not repeated until the server changes. Commit results.json to resume on
+ * another machine. The checkout must have no other changes, and the machine should be otherwise idle.
  */
 
 import { execFileSync } from 'node:child_process';
@@ -21,12 +21,16 @@ import { runPart } from './run-part.ts';
 
 /** The files that determine the built server. */
 const serverPaths = ['lib', 'scripts', 'package-lock.json'];
-/** The mutants update this file as they run. */
-const exemptPath = 'spec/sim/mutant-detections.json';
+const resultsPath = join(import.meta.dirname, 'results.json');
+const reportPath = join(import.meta.dirname, 'report.md');
+/** The files that the check itself updates. */
+const exemptPaths = [
+  'spec/release/results.json',
+  'spec/release/report.md',
+  'spec/sim/mutant-detections.json',
+];
 const maxPartMs = 4 * 3600_000;
 const directory = join(root, '.release-check');
-const resultsPath = join(directory, 'results.json');
-const reportPath = join(directory, 'report.md');
 
 const { values, positionals: prefixes } = parseOptions(
   import.meta.url,
@@ -89,7 +93,13 @@ async function runAll(open: readonly Part[]): Promise<void> {
 
 /** Otherwise the report would name a commit other than the code that was checked. */
 function requireUnchangedCheckout(): void {
-  const changes = git('status', '--porcelain', '--', '.', `:!${exemptPath}`);
+  const changes = git(
+    'status',
+    '--porcelain',
+    '--',
+    '.',
+    ...exemptPaths.map((path) => `:!${path}`),
+  );
   if (changes !== '') exitWithUsageError(`commit these changes first:\n${changes}`);
   if (git('rev-parse', 'HEAD') !== commit)
     exitWithUsageError('the commit has changed; run this again');
@@ -102,8 +112,9 @@ function readResults(): Record<string, Result> {
 }
 
 function save(): void {
-  writeFileSync(`${resultsPath}.new`, JSON.stringify({ server, results }, undefined, 2));
-  renameSync(`${resultsPath}.new`, resultsPath);
+  const temporaryPath = join(directory, 'results.json');
+  writeFileSync(temporaryPath, `${JSON.stringify({ server, results }, undefined, 2)}\n`);
+  renameSync(temporaryPath, resultsPath);
   writeFileSync(reportPath, formatReport(commit, parts, results));
 }
 
