@@ -1,6 +1,6 @@
 /** Connects this node's acceptor and proposer to its peers, and completes abandoned proposals. */
 
-import { copyUnlessLarge } from '../../base/bytes.ts';
+import { pooledCopy } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/maybe-promise.ts';
 import {
@@ -159,7 +159,7 @@ export class Consensus {
   start(topology: Topology, requireService: (service: 'read' | 'keep') => void): void {
     const { failover, ring, store, transport } = this.#deps;
     transport.handle(peerKinds.consensus, ({ from, body, ageMs }) => {
-      const message = decodeOrderedMessage(copyUnlessLarge(body));
+      const message = decodeOrderedMessage(pooledCopy(body));
       const { op } = message.request;
       requireService(op === 'prepare' || op === 'confirm' ? 'read' : 'keep');
       const isLogged = op === 'accept' || op === 'recover';
@@ -273,7 +273,7 @@ export class Consensus {
     const timeoutMs = timeoutForSize(deps, 10 * body.length);
     return callMember(deps, member, { kind: peerKinds.consensus, body, isLazy }, timeoutMs).then(
       (bytes) => {
-        const response = decodeOrderedResponse(bytes.length > 1 ? copyUnlessLarge(bytes) : bytes);
+        const response = decodeOrderedResponse(bytes.length > 1 ? pooledCopy(bytes) : bytes);
         const nowMs = deps.system.clock.monotonicMs();
         this.#heardAtMs[member] = nowMs;
         if (!isLazy) deps.background.observe(nowMs - sentAtMs);
