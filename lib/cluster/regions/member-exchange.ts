@@ -68,7 +68,7 @@ export class MemberExchange {
       return encodeMemberStatus(this.#status());
     });
     await this.exchangeWithAll();
-    // The exchange may have advanced link time, because this node adopts the largest offset of any member.
+    // Read the clock after the exchange, which can move it forward to match a peer's (rule: link time).
     this.#startedAtMs = state.nowMs();
     this.#worker.runEvery(periodMs);
   }

@@ -110,7 +110,10 @@ export interface Storage {
    * read that finds it fails with `io`, unless it scans a snapshot.
    */
   onDamage?(listener: (problem: string) => void): void;
-  /** Sets the listener that is called before a large row is read or written, which blocks the process. */
+  /**
+   * Registers a listener that is called before the engine reads or writes a large row. Copying such a
+   * row blocks the event loop, so a ring member warns its peers first.
+   */
   onLargeRow?(listener: (bytes: number) => void): void;
   /**
    * The size of the engine's logs and tables as a multiple of their minimum, which is the default. It

@@ -62,7 +62,7 @@ class TableDeleted extends Error {}
 export class TableGuard {
   /** Called once for each damaged block that is left to LevelDB. Without it, no read fails for that. */
   onDamage: ((problem: string) => void) | undefined;
-  /** Called before a block with a large row is verified. */
+  /** Called with the size of a large block before it is read. See `Storage.onLargeRow`. */
   onLargeBlock: (bytes: number) => void = noop;
   /** The number of bits corrected so far. */
   corrections = 0;
