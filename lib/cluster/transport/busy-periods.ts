@@ -11,8 +11,12 @@ const bytesPerMs = 10_000;
 export const minBusyMs = 250;
 /** Limits both one announcement and the total delay of a timeout. */
 export const maxBusyMs = 30_000;
-/** Time for the requests that queued up during the work. */
-const backlogMs = 2000;
+/**
+ * Timeouts stay postponed after the work, while its writes are synced and the queued requests run. That
+ * takes longer after longer work, so it gets half the duration of the work, within these bounds.
+ */
+const minBacklogMs = 2000;
+const maxBacklogMs = maxBusyMs / 2;
 /** Several gaps are kept, because one synchronous task can outlast several announcements. */
 const maxOwnGaps = 8;
 /** Interval at which a postponed timeout is checked again. */
@@ -29,7 +33,10 @@ export class BusyPeriods {
   /** Recent intervals that none of this node's announcements covered, oldest first. */
   readonly #ownGaps: { fromMs: number; readonly toMs: number }[] = [];
   #ownUntilMs = Number.NEGATIVE_INFINITY;
+  /** The latest period in which members announced work with only short breaks. */
+  #anySinceMs = 0;
   #anyUntilMs = Number.NEGATIVE_INFINITY;
+  #postponedUntilMs = Number.NEGATIVE_INFINITY;
   readonly #peerUntilMs = new Map<string, number>();
 
   /** Returns false if an earlier announcement already covers most of this one. */
@@ -37,14 +44,14 @@ export class BusyPeriods {
     if (nowMs + 0.9 * busyMs <= this.#ownUntilMs) return false;
     if (nowMs > this.#ownUntilMs) this.#addOwnGap(nowMs);
     this.#ownUntilMs = nowMs + busyMs;
-    this.#anyUntilMs = Math.max(this.#anyUntilMs, this.#ownUntilMs);
+    this.#postponeTimeouts(nowMs, this.#ownUntilMs);
     return true;
   }
 
   addPeer(peer: string, nowMs: number, busyMs: number): void {
     const untilMs = nowMs + Math.min(busyMs, maxBusyMs);
     this.#peerUntilMs.set(peer, untilMs);
-    this.#anyUntilMs = Math.max(this.#anyUntilMs, untilMs);
+    this.#postponeTimeouts(nowMs, untilMs);
   }
 
   /** Call when the link to the peer is lost, because its process may have died. */
@@ -72,7 +79,15 @@ export class BusyPeriods {
 
   /** Returns the time up to which deadlines have passed. It lags behind while any member is busy. */
   cutoffMs(nowMs: number): number {
-    return nowMs < this.#anyUntilMs + backlogMs ? nowMs - maxBusyMs : nowMs;
+    return nowMs < this.#postponedUntilMs ? nowMs - maxBusyMs : nowMs;
+  }
+
+  #postponeTimeouts(nowMs: number, busyUntilMs: number): void {
+    if (nowMs >= this.#anyUntilMs + minBacklogMs) this.#anySinceMs = nowMs;
+    this.#anyUntilMs = Math.max(this.#anyUntilMs, busyUntilMs);
+    const workMs = this.#anyUntilMs - this.#anySinceMs;
+    const backlogMs = Math.min(Math.max(workMs / 2, minBacklogMs), maxBacklogMs);
+    this.#postponedUntilMs = Math.max(this.#postponedUntilMs, this.#anyUntilMs + backlogMs);
   }
 
   #addOwnGap(toMs: number): void {

@@ -50,6 +50,31 @@ describe('BusyPeriods', () => {
     expect(busy.cutoffMs(53_000)).to.equal(53_000);
   });
 
+  const isPostponed = (busy, times) => times.map((nowMs) => busy.cutoffMs(nowMs) < nowMs);
+
+  it('gives the backlog half the time of work that several members did in turn', () => {
+    const busy = new BusyPeriods();
+    busy.addOwn(0, 6000);
+    busy.addPeer('a', 5000, 4000);
+    busy.addPeer('b', 10_000, 4000);
+    expect(isPostponed(busy, [20_999, 21_000])).to.deep.equal([true, false]);
+  });
+
+  it('limits the time for the backlog, however long the work lasts', () => {
+    const busy = new BusyPeriods();
+    for (let nowMs = 0; nowMs < 600_000; nowMs += 1000) busy.addPeer('a', nowMs, 1000);
+    expect(isPostponed(busy, [614_999, 615_000])).to.deep.equal([true, false]);
+  });
+
+  it('does not let occasional short work prolong the backlog of long work', () => {
+    const busy = new BusyPeriods();
+    busy.addPeer('a', 0, 20_000);
+    busy.addPeer('a', 23_000, 500);
+    expect(isPostponed(busy, [29_999, 30_000])).to.deep.equal([true, false]);
+    busy.addPeer('a', 29_000, 500);
+    expect(isPostponed(busy, [31_499, 31_500])).to.deep.equal([true, false]);
+  });
+
   it('stops excusing a peer whose link is lost, or whose announcement exceeds the limit', () => {
     const busy = new BusyPeriods();
     busy.addPeer('a', 0, 2 ** 32 - 1);
