@@ -16,7 +16,7 @@ import type { CommittedRecord } from '../../lib/replication/replicator/commit-me
 import { maxRequeues } from '../../lib/replication/transactions/pop-tombstones.ts';
 import { ElementTracker } from '../../lib/storage/replica/collections/element-tracker.ts';
 import { simulateClockSteps } from './region-clocks.ts';
-import { briefPlan, simulateRegions } from './regions.ts';
+import { simulateRegions } from './regions.ts';
 import { regionGraceMs, SimRegions, type SimRegionsOptions } from './sim-regions.ts';
 import { SimStorage } from './sim-storage.ts';
 import { describeUnlinkedRows } from './unlinked-forms.ts';
@@ -107,10 +107,6 @@ describe('linked regions', () => {
       expect((await simulateRegions(seed)).failures).to.deep.equal([]);
     });
   }
-
-  it('do not requeue into a deleted key a pop that a restarted node has recovered', async () => {
-    expect((await simulateRegions(681, briefPlan)).failures).to.deep.equal([]);
-  });
 
   describe('when one joins', () => {
     it('answer LOADING there until every member must have learned of the link', async () => {

@@ -147,7 +147,7 @@ export const transactionMutants: readonly Mutant[] = [
   {
     name: 'recovered-pop-dated-late',
     why: 'a recovered pop takes the time of its recovery, and is requeued despite a DEL',
-    spec: 'spec/sim/regions.spec.ts',
+    spec: 'spec/sim/unacked-pops.slow.spec.ts',
     edits: [
       {
         file: 'lib/replication/replicator/chosen-proposals.ts',

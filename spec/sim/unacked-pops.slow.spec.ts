@@ -212,6 +212,34 @@ describe('unacknowledged pops', () => {
     });
   }
 
+  // The restarted owner's clock is ahead, and its turn to requeue comes before that of the last owner.
+  it('does not requeue into a deleted key a pop that a restarted owner has recovered', async () => {
+    const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', 'queue')) as readonly string[];
+    const [coordinator = 0, restarted = 0, last = 0] = owners.map(
+      (name) => Number(name.slice(1)) - 1,
+    );
+    await ring.run(coordinator, 'RPUSH', 'queue', 'job', 'next');
+    await ring.time.advance(100);
+    ring.crash(restarted, 'power');
+    const session = ring.session(coordinator);
+    session.unackedPops = [];
+    const reply = ring.begin(coordinator, session, 'LPOP', 'queue');
+    expect(await ring.time.run(Promise.resolve(reply))).to.equal('job');
+    // The other owners take the coordinator for dead, and recover its proposal.
+    const hostOf = (node) => ring.at(node).host;
+    for (const other of [restarted, last]) ring.network.hold(hostOf(coordinator), hostOf(other));
+    await ring.time.run(ring.start(restarted));
+    await ring.time.advance(400);
+    for (const other of [restarted, last]) ring.network.release(hostOf(coordinator), hostOf(other));
+    await ring.untilAllConnected();
+    expect(await ring.run(coordinator, 'DEL', 'queue')).to.equal(1);
+    ring.crash(coordinator, 'process');
+    await ring.time.advance(requeueMs);
+    await ring.time.run(ring.start(coordinator));
+    await ring.time.advance(2 * requeueMs);
+    expect(await ring.run(last, 'LRANGE', 'queue', 0, -1)).to.deep.equal([]);
+  });
+
   it('delivers no element twice during a rolling restart', async () => {
     const received: string[] = [];
     const consumers: PromiseLike<unknown>[] = [];
