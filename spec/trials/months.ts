@@ -30,9 +30,7 @@ const persistentKeys = Array.from({ length: 5000 }, (_, index) => `lasting:${ind
 const concurrency = 200;
 const flushedKeys = 500;
 const downMs = 8000;
-/**
- * Few partitions speed up ring changes, and a small cache fills during the first simulated month.
- */
+/** Few partitions speed up ring changes, and a small cache adds little memory as it fills. */
 const directives = ['--databases', '2', '--partitions', '64', '--cache-bytes', '32mb'];
 const changeTimeoutMs = 300_000;
 const equalTimeoutMs = 60_000;
@@ -46,6 +44,8 @@ const maxRemainingTombstones = 100;
 const pruneTimeoutMs = 240_000;
 /** Time allowed for compacting the most recent deletes. */
 const compactedMs = 8000;
+/** V8 releases its young generation, which grows to 64 MB under load, only after a node has been idle. */
+const releaseTimeoutMs = 120_000;
 
 const reportFile = join(root, 'bench', 'results', 'months.md');
 
@@ -90,7 +90,7 @@ export const soakTrial: Trial = {
     const stop = startTraffic(ring);
     // Take the memory baseline after the first month, when the processes have warmed up.
     await simulateMonth(ring, 1);
-    const { 'memory MB': memory } = await takeSample('after month 1');
+    const baseline = { ...before, 'memory MB': (await takeSample('after month 1'))['memory MB'] };
     for (let count = 2; performance.now() < endMs; count += 1) {
       await simulateMonth(ring, count);
       await takeSample(`after month ${count}`);
@@ -106,9 +106,12 @@ export const soakTrial: Trial = {
       (await sampleResourceUsage(ring.nodes)).actors <= usageLimit(before, 'actors');
     await until('the actors are pruned', isPruned, pruneTimeoutMs).catch(() => {});
     await sleep(compactedMs);
+    const isReleased = async (): Promise<boolean> =>
+      (await sampleResourceUsage(ring.nodes))['memory MB'] <= usageLimit(baseline, 'memory MB');
+    await until('idle memory is released', isReleased, releaseTimeoutMs).catch(() => {});
     const after = await takeSample('at rest');
     if (isReported) writeFileSync(reportFile, `${lines.join('\n')}\n`);
-    checkUsageIsStable(report, { ...before, 'memory MB': memory }, after);
+    checkUsageIsStable(report, baseline, after);
     report.checkNone('no persistent key is lost', await findLostWrites(ring, persistentKeys));
     const unequal = await waitForConvergence(ring, [...persistentKeys, busyKey], equalTimeoutMs);
     report.checkNone('all replicas converge', unequal);
