@@ -226,7 +226,7 @@ describe('unacknowledged pops', () => {
     const reply = ring.begin(coordinator, session, 'LPOP', 'queue');
     expect(await ring.time.run(Promise.resolve(reply))).to.equal('job');
     // The other owners take the coordinator for dead, and recover its proposal.
-    const hostOf = (node) => ring.at(node).host;
+    const hostOf = (node: number) => ring.at(node).host;
     for (const other of [restarted, last]) ring.network.hold(hostOf(coordinator), hostOf(other));
     await ring.time.run(ring.start(restarted));
     await ring.time.advance(400);

@@ -50,7 +50,8 @@ describe('BusyPeriods', () => {
     expect(busy.cutoffMs(53_000)).to.equal(53_000);
   });
 
-  const isPostponed = (busy, times) => times.map((nowMs) => busy.cutoffMs(nowMs) < nowMs);
+  const isPostponed = (busy: BusyPeriods, times: readonly number[]) =>
+    times.map((nowMs) => busy.cutoffMs(nowMs) < nowMs);
 
   it('gives the backlog half the time of work that several members did in turn', () => {
     const busy = new BusyPeriods();
