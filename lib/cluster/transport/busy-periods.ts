@@ -12,8 +12,8 @@ export const minBusyMs = 250;
 /** Limits both one announcement and the total delay of a timeout. */
 export const maxBusyMs = 30_000;
 /**
- * Timeouts stay postponed after the work, while its writes are synced and the queued requests run. That
- * takes longer after longer work, so it gets half the duration of the work, within these bounds.
+ * Timeouts stay postponed after a busy period, so that its writes can be synced and the queued requests
+ * can run. This extension is half the length of the period, limited to this range.
  */
 const minBacklogMs = 2000;
 const maxBacklogMs = maxBusyMs / 2;
@@ -33,7 +33,10 @@ export class BusyPeriods {
   /** Recent intervals that none of this node's announcements covered, oldest first. */
   readonly #ownGaps: { fromMs: number; readonly toMs: number }[] = [];
   #ownUntilMs = Number.NEGATIVE_INFINITY;
-  /** The latest period in which members announced work with only short breaks. */
+  /**
+   * Start and end of the most recent period in which any member was busy. Announcements that are less
+   * than `minBacklogMs` apart belong to the same period.
+   */
   #anySinceMs = 0;
   #anyUntilMs = Number.NEGATIVE_INFINITY;
   #postponedUntilMs = Number.NEGATIVE_INFINITY;
